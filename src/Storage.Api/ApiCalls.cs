@@ -68,10 +68,12 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
         {
             using (_limit.Enter(who.Name))
             {
-                await RunOnLoopAsync(
-                    cancellation => work(new Caller(who) { Warn = Keep }, cancellation),
-                    call.CancellationToken
-                );
+                var caller = new Caller(who)
+                {
+                    Warn = Keep,
+                    Removed = name => recorder.RecordRemoval(who, request, name),
+                };
+                await RunOnLoopAsync(cancellation => work(caller, cancellation), call.CancellationToken);
             }
         }
         catch (Exception failure)

@@ -15,6 +15,7 @@ public sealed class CallRecorder(ILogger log)
     // Requests hold passphrases and secret keys too, so only these fields reach the log.
     private static readonly string[] s_subjects =
     [
+        "schedule",
         "volume",
         "snapshot",
         "source",
@@ -26,6 +27,7 @@ public sealed class CallRecorder(ILogger log)
         "namespace",
         "peer",
         "pool",
+        "target",
     ];
 
     private readonly SortedDictionary<(string Method, ErrorCode? Code), (long Calls, TimeSpan Time)> _counts = [];
@@ -80,19 +82,33 @@ public sealed class CallRecorder(ILogger log)
         }
     }
 
+    /// <summary>Logs a backup's removal at once, because the rest of its call may yet fail.</summary>
+    internal void RecordRemoval(Principal who, IMessage request, string backup) =>
+        log.LogInformation(
+            "API: {Caller} has removed backup {Backup} of {Subject}",
+            who.Name,
+            Quote(backup),
+            SubjectOf(request)
+        );
+
     private static string NameOf(ErrorCode? code) => code is { } known ? ApiErrors.NameOf(known) : "OK";
 
-    private static string SubjectOf(IMessage request)
-    {
-        string subject = s_subjects
-            .Select(request.Descriptor.FindFieldByName)
-            .Where(field => field is { FieldType: FieldType.String, IsRepeated: false })
-            .Select(field => (string)field.Accessor.GetValue(request))
-            .FirstOrDefault(value => value.Length > 0, "");
-
-        // Quoted as in JSON, so that no name can begin a line of its own.
-        return JsonFormatter.Default.Format(
-            new Google.Protobuf.WellKnownTypes.StringValue { Value = ApiErrors.Shorten(subject, 400) }
+    // The first stands by itself, and the others behind the names of their fields.
+    private static string SubjectOf(IMessage request) =>
+        string.Join(
+            ' ',
+            s_subjects
+                .Select(request.Descriptor.FindFieldByName)
+                .Where(field => field is { FieldType: FieldType.String, IsRepeated: false })
+                .Select(field => (field.Name, Value: (string)field.Accessor.GetValue(request)))
+                .Where(field => field.Value.Length > 0)
+                .Select((field, index) => (index == 0 ? "" : field.Name + "=") + Quote(field.Value))
+                .DefaultIfEmpty(Quote(""))
         );
-    }
+
+    // As in JSON, so that no name can begin a line of its own.
+    private static string Quote(string text) =>
+        JsonFormatter.Default.Format(
+            new Google.Protobuf.WellKnownTypes.StringValue { Value = ApiErrors.Shorten(text, 400) }
+        );
 }

@@ -14,15 +14,15 @@ public sealed class ExpiredBackups(Repository repository)
 
     private static readonly TimeSpan s_longestDelay = TimeSpan.FromDays(1);
 
-    /// <summary>Removes the backups of a volume that no rule keeps.</summary>
+    /// <summary>Removes those of some backups of one volume that no rule keeps.</summary>
     /// <returns>Those that were removed.</returns>
     public async Task<IReadOnlyList<BackupName>> ExpireAsync(
-        string volume,
+        IReadOnlyList<BackupName> backups,
         Retention rules,
         CancellationToken cancellation
     )
     {
-        IReadOnlyList<BackupName> expired = rules.FindExpired(await repository.ListAsync(volume, cancellation));
+        IReadOnlyList<BackupName> expired = rules.FindExpired(backups);
         foreach (BackupName backup in expired)
         {
             await RemoveAsync(backup, cancellation);

@@ -76,6 +76,12 @@ public sealed record VolumeBackup
     /// <summary>The mark of the backups among which a schedule's rules choose; null for none.</summary>
     public string? Series { get; init; }
 
+    /// <summary>Whether an operator has made it, and not a tenant; null in backups of release 1.4 and older.</summary>
+    public bool? ByOperator { get; init; }
+
+    /// <summary>The volume's notes when the backup was made; null for none.</summary>
+    public IReadOnlyDictionary<string, string>? Notes { get; init; }
+
     /// <summary>Bytes that were read of the volume for it.</summary>
     public long ReadBytes { get; init; }
 
@@ -109,6 +115,7 @@ public sealed record VolumeBackup
             || backup.Pages is null
             || backup.Snapshot is null
             || backup.VolumeId is null
+            || backup.Notes?.Values.Any(value => value is null) is true
             || backup.Pages.Count != PageCount(backup.Size, chunkSize)
         )
         {

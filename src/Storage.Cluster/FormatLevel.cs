@@ -98,6 +98,10 @@ public static class FormatLevel
     /// <summary>Schedules may have cron lines and time zones; older gateways would run them at other times.</summary>
     public const byte CalendarSchedules = SickDisks;
 
+    /// <summary>Pools remember which volumes were protected, and keep copies of the backup targets. A target may be
+    /// open for restores alone, which older gateways would take for damage.</summary>
+    public const byte Protection = SickDisks;
+
     /// <summary>Objects may have ranges that are lost; older OSDs would serve those as zeroes.</summary>
     public const byte LostRanges = SickDisks;
 

@@ -35,6 +35,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         ["/jobs"] = typeof(JobList),
         ["/targets"] = typeof(TargetList),
         ["/target"] = typeof(TargetPage),
+        ["/protection"] = typeof(ProtectionList),
         ["/schedules"] = typeof(ScheduleList),
         ["/lost"] = typeof(LossPage),
         ["/backups"] = typeof(BackupList),

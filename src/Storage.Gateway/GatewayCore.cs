@@ -154,22 +154,26 @@ public sealed class GatewayCore : IVolumeProvider
     {
         ClusterMap map = await Store.Client.WaitForMapAsync(Epoch.None, cancellation);
         bool hasMirrors = map.Pools.Any(pool => pool.Application == PoolInfo.MirrorApplication);
-        var names = new List<VolumeName>();
-        foreach (PoolInfo pool in ReadablePools(map).Where(VolumeName.MayHoldVolumes))
-        {
+        using var round = new PoolRound(Store);
+        List<IEnumerable<VolumeName>> names = await round.EachAsync<IEnumerable<VolumeName>>(
+            ReadablePools(map).Where(VolumeName.MayHoldVolumes),
             // Tools open each volume that they are shown, and a mirror's copy would be refused.
-            names.AddRange(
+            async pool =>
                 hasMirrors
-                    ? (await Store.Listing.ReadAsync(pool.Name, "", cancellation))
+                    ? (await round.Store.Listing.ReadAsync(pool.Name, "", cancellation))
                         .Where(volume => volume.Info is { Mirror.IsCopy: false })
                         .Select(volume => volume.Name)
-                    : await Store.ListAsync(pool.Name, cancellation)
-            );
+                    : await round.Store.ListAsync(pool.Name, cancellation)
+        );
+        foreach (string pool in round.Unread)
+        {
+            Options.Warn($"list of exports: {PoolRound.LeftOut(pool)}");
         }
 
         return
         [
             .. names
+                .SelectMany(some => some)
                 .Where(name => _rights.AccessOf(initiator.Principal, name) != Access.None)
                 .Select(name => name.ToString()),
         ];

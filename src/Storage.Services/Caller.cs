@@ -12,6 +12,10 @@ public sealed record Caller(Principal Principal)
     /// <summary>Takes a sentence about something that does not stop the operation; called on any thread.</summary>
     public Action<string> Warn { get; init; } = static _ => { };
 
+    /// <summary>Takes the name of each backup that the request has removed, for the log; called on any thread.
+    /// </summary>
+    public Action<string> Removed { get; init; } = static _ => { };
+
     /// <summary>Takes the share of long work that is done, from 0 to 1; called on any thread.</summary>
     public Action<double> Progress { get; init; } = static _ => { };
 }

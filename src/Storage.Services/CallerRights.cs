@@ -121,6 +121,16 @@ public sealed class CallerRights(VolumeStore store)
     public ValueTask RequireOperatorAsync(Caller caller, CancellationToken cancellation) =>
         RequireAsync(caller, static (rights, _) => IsOperator(rights), "'admin'", cancellation);
 
+    /// <summary>Requires an operator, for a change of what an operator has made.</summary>
+    /// <exception cref="ServiceException">The caller is none.</exception>
+    internal ValueTask RequireOperatorForAsync(Caller caller, string thing, CancellationToken cancellation) =>
+        RequireAsync(
+            caller,
+            static (rights, _) => IsOperator(rights),
+            $"'admin', as {thing} is an operator's",
+            cancellation
+        );
+
     /// <summary>Requires that the caller's capabilities pass a test.</summary>
     /// <param name="caller">The caller.</param>
     /// <param name="allows">The test.</param>

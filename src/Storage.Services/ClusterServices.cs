@@ -61,6 +61,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Creates, finds and removes schedules of snapshots and backups.</summary>
     public ScheduleService Schedules => field ??= new(this);
 
+    /// <summary>Finds the volumes that have lost their schedules or mirrors.</summary>
+    public ProtectionService Protection => field ??= new(context);
+
     /// <summary>Runs the cluster's jobs and schedules, if this process is a gateway.</summary>
     public JobRunner Runner => field ??= new(this);
 

@@ -65,4 +65,7 @@ public sealed class VolumeException : IOException
 
     /// <summary>What kind of problem.</summary>
     public VolumeProblem Problem { get; }
+
+    /// <summary>What is full is a namespace, and neither a pool nor a disk.</summary>
+    internal bool IsOverQuota { get; init; }
 }

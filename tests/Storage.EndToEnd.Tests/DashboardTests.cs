@@ -29,6 +29,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/volume?name=demo", "reconnect-delay"),
         ("/targets", "Export"),
         ("/jobs?show=all", "Jobs"),
+        ("/protection", "Last backup"),
         ("/schedules", "schedule create"),
         ("/backups", "backup target"),
         ("/mirrors", "This report is of"),

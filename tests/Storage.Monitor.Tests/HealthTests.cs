@@ -37,6 +37,7 @@ public sealed class HealthTests
             { "POOL_FAILURE_DOMAIN", "pool 'cold' (2+1) has too many shards on one host" },
             { "HOST_LOSS_NO_ROOM", "would be 96 % full" },
             { "JOB_FAILED", "job 1-a: no room" },
+            { "PROTECTION_LAPSED", "volume vm1: it gets no backups" },
             { "SCHEDULE_MISSED", "schedule nightly was due" },
             { "MIRROR_LATE", "late one" },
             { "MIRROR_SPLIT", "split one" },
@@ -305,6 +306,9 @@ public sealed class HealthTests
                     };
             case "JOB_FAILED":
                 _quorum = _quorum with { Jobs = new JobHealth([], ["job 1-a: no room"]) };
+                break;
+            case "PROTECTION_LAPSED":
+                _quorum = _quorum with { Jobs = JobHealth.None with { Lapsed = ["volume vm1: it gets no backups"] } };
                 break;
             case "SCHEDULE_MISSED":
                 _quorum = _quorum with { Jobs = new JobHealth(["schedule nightly was due"], []) };

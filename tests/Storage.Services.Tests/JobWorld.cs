@@ -152,6 +152,20 @@ internal sealed class JobWorld
         }
     }
 
+    /// <summary>Lists so many more snapshots in a volume's header that it can take no further one.</summary>
+    public async Task FillUpSnapshotsAsync(string name)
+    {
+        VolumeInfo volume = await Store.GetAsync(Name(name));
+        VolumeSnapshots all = volume.Snapshots;
+        while (all.All.Count < VolumeSnapshots.Most)
+        {
+            ulong id = await Store.Authority.CreateAsync(volume.PoolId, Store.NewNumber(), default);
+            all = all.Add(new VolumeSnapshot(id, $"s{id}", volume.Size, 0, SnapshotState.Ready));
+        }
+
+        Assert.True(await Store.Headers.TryReplaceHeaderAsync(volume, volume with { Snapshots = all }, default));
+    }
+
     public async Task CreateAsync(string name, long number)
     {
         await Store.CreateAsync(Name(name), 3 * ObjectBytes, VolumeInfo.SmallestObjectOrder);

@@ -177,6 +177,29 @@ public sealed class ScheduleTests
             Assert.Equal(kept, await _world.Volumes.SnapshotsAsync("fast/log"));
         });
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    [Trait("Length", "long")]
+    public void ARunAtTheLimitOfSnapshotsRemovesItsOwnFirst(bool isGroup) =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await _world.Store.Groups.CreateGroupAsync(Name("db"), [Name("disk")]);
+            await CreateAsync(isGroup ? new(Request()) { Volume = "", Group = "pool/db" } : Request());
+            string second;
+            await using (_world.Start())
+            {
+                await NextRunAsync();
+                second = (await NextRunAsync()).LastSnapshot;
+            }
+
+            await _world.FillUpSnapshotsAsync("disk");
+            await using var gateway = _world.Start();
+            string third = (await NextRunAsync()).LastSnapshot;
+            Assert.Equal([second, third], (await _world.Volumes.SnapshotsAsync("disk")).Where(name => name[0] != 's'));
+        });
+
     [Fact]
     public void ACreationCanBeRepeatedAndOnlyAReplacementChangesIt() =>
         _world.Run(async () =>

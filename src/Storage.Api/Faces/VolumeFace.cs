@@ -26,6 +26,11 @@ internal sealed class VolumeFace(ApiCalls calls) : VolumeApi.VolumeApiBase
             services.Volumes.RemoveAsync
         );
 
+    public override Task<AcceptedLapses> AcceptLapses(AcceptLapsesRequest request, ServerCallContext context) =>
+        calls.RunAsync<AcceptLapsesRequest, AcceptedLapses>(request, context, services =>
+            services.Protection.AcceptAsync
+        );
+
     public override Task<VolumeMetadataList> ListVolumeMetadata(
         ListVolumeMetadataRequest request,
         ServerCallContext context

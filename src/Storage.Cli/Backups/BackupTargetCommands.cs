@@ -25,7 +25,9 @@ internal static class BackupTargetCommands
 
     private static readonly Option<string[]> s_allow = new("--allow")
     {
-        Description = "A POOL or POOL/NAMESPACE whose tenants may use it; may be repeated. Operators always may.",
+        Description =
+            "A POOL or POOL/NAMESPACE whose tenants may use it, or with PLACE:restore only restore from it; may be "
+            + "repeated. Operators always may.",
         HelpName = "PLACE",
         DefaultValueFactory = _ => [],
     };

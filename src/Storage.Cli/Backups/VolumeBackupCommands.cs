@@ -68,17 +68,24 @@ internal static class VolumeBackupCommands
         }
     }
 
-    private static Table Table(IEnumerable<Contracts.Backup> backups)
+    private static Table Table(Contracts.Backup[] backups)
     {
-        Table table = Terminal.Table("BACKUP", ">SIZE", ">READ", ">ADDED");
+        string[] columns = ["BACKUP", ">SIZE", ">READ", ">ADDED", "CLAIM", "FILE SYSTEM"];
+        int count = backups.Any(backup => InheritedNotes.UseOf(backup.Notes) != ("", "")) ? columns.Length : 4;
+        Table table = Terminal.Table(columns[..count]);
         foreach (Contracts.Backup backup in backups)
         {
-            table.Row(
+            (string claim, string fileSystem) = InheritedNotes.UseOf(backup.Notes);
+            object[] cells =
+            [
                 backup.Name,
                 Amount.Bytes(backup.Size),
                 Amount.Bytes(backup.ReadBytes),
-                Amount.Bytes(backup.AddedBytes)
-            );
+                Amount.Bytes(backup.AddedBytes),
+                claim,
+                fileSystem,
+            ];
+            table.Row(cells[..count]);
         }
 
         return table;

@@ -45,12 +45,26 @@ internal static class UsageCommand
                         ? BillGrouping.Tenant
                         : Enum.Parse<BillGrouping>(run.Get(by)!, ignoreCase: true);
                 List<BillRow> rows = [];
+                List<string> unread = [];
                 await DataSession.RunAsync(run, cancellation, async client =>
                 {
                     using var progress = new Commands.Progress("reading");
-                    rows = await UsageBill.MakeAsync(client, month, grouping, progress.Report, cancellation);
+                    rows = await UsageBill.MakeAsync(
+                        client,
+                        month,
+                        grouping,
+                        progress.Report,
+                        cancellation,
+                        unread.Add
+                    );
                 });
                 Print(run, rows, ColumnsOf(grouping, rows), run.Get(csv));
+                if (unread.Count > 0)
+                {
+                    throw new OperatorException(
+                        $"this bill lacks the pools that do not answer ({string.Join(", ", unread)})."
+                    );
+                }
             }
         );
     }

@@ -30,6 +30,7 @@ internal static class VolumeCommands
             VolumeTransferCommands.ImportChanges(),
             VolumeBackupCommands.Build(),
             BackupJobCommands.Restore(),
+            VolumeProtectionCommands.AcceptLapse(),
             VolumeUsageCommand.Build(),
             VolumeLimitCommands.Build(),
             VolumeCacheCommand.Build(),

@@ -16,9 +16,14 @@ internal static class VolumeQueryCommands
             Description = "The pool, or POOL/NAMESPACE.",
             DefaultValueFactory = _ => VolumeName.DefaultPool,
         };
+        var protection = new Option<bool>("--protection")
+        {
+            Description = "Show each volume's last snapshot, backup and mirrored moment, and what has lapsed.",
+        };
         return new Verb("ls", "The volumes of a pool.", "storage volume ls", "storage volume ls fast --json")
         {
             pool,
+            protection,
         }.Does(
             async (run, cancellation) =>
             {
@@ -34,6 +39,7 @@ internal static class VolumeQueryCommands
                                         Namespace = place.ElementAtOrDefault(1) ?? "",
                                         PageSize = Pages.Largest,
                                         PageToken = token,
+                                        FindProtection = run.Get(protection),
                                     },
                                     caller,
                                     cancellation
@@ -45,7 +51,9 @@ internal static class VolumeQueryCommands
                 string[] damaged = [.. pages.SelectMany(page => page.Damaged)];
                 Array.ForEach(damaged, ServiceCalls.Warn);
                 Volume[] volumes = [.. pages.SelectMany(page => page.Volumes)];
-                run.Print(volumes, console => Show(volumes).Print(console));
+                run.Print(volumes, console =>
+                    (run.Get(protection) ? VolumeProtectionCommands.Show(volumes) : Show(volumes)).Print(console)
+                );
                 if (damaged.Length > 0)
                 {
                     throw new OperatorException(

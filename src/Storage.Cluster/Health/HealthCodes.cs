@@ -590,6 +590,20 @@ public static class HealthCodes
             """
         );
 
+    public static HealthCode ProtectionLapsed { get; } =
+        Warning(
+            "PROTECTION_LAPSED",
+            Gateways,
+            """
+            A volume [has lost the schedule or mirror](../use/backups.md#is-every-volume-protected) that it, or a former
+            volume of its name, had.
+            """,
+            """
+            The details name the cause. Mend it, or create the schedule again with `--replace`. If the lapse is
+            intended, run `storage volume accept-lapse VOLUME`.
+            """
+        );
+
     public static HealthCode BucketUncounted { get; } =
         Warning(
             "BUCKET_UNCOUNTED",

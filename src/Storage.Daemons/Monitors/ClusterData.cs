@@ -7,6 +7,7 @@ using Storage.Hosting;
 using Storage.Observability;
 using Storage.S3.Users;
 using Storage.Services;
+using Storage.Volumes;
 
 namespace Storage.Daemons.Monitors;
 
@@ -23,7 +24,7 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
     public OperatorBuckets Buckets { get; } = new(client, TimeProvider.System, log);
 
     // The last census may be a day old, and would bill what was removed since.
-    internal UsageArchive Usage => new(client, Buckets, CountAnewAsync);
+    internal UsageArchive Usage => new(client, Buckets, token => CountAnewAsync(inAllPools: true, token));
 
     internal Census? LastCensus { get; private set; }
 
@@ -58,13 +59,14 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
     internal async Task<Census> CountAsync(CancellationToken cancellation) =>
         LastCensus is { } last && (DateTimeOffset.UtcNow - last.Time).Duration() < _rest
             ? last
-            : await CountAnewAsync(cancellation);
+            : await CountAnewAsync(inAllPools: false, cancellation);
 
-    private async Task<Census> CountAnewAsync(CancellationToken cancellation)
+    private async Task<Census> CountAnewAsync(bool inAllPools, CancellationToken cancellation)
     {
         var watch = Stopwatch.StartNew();
         var volumes = new VolumeStore(client, TimeProvider.System, ClientSession.NewRandom());
-        LastCensus = await Census.TakeAsync(volumes, Buckets, cancellation);
+        using PoolRound? round = inAllPools ? null : new PoolRound(volumes);
+        LastCensus = await Census.TakeAsync(volumes, Buckets, cancellation, round);
 
         // At most a day: it may have waited for a PG.
         _rest = new TimeSpan(Math.Clamp(watch.Elapsed.Ticks * RestPerWork, s_shortestRest.Ticks, TimeSpan.TicksPerDay));

@@ -27,6 +27,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_young = TimeSpan.FromHours(1);
     private static readonly TimeSpan s_betweenReconcilings = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan s_beforeSurveys = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_scheduleGrace = new ScheduleOptions().Grace;
 
     private readonly CancellationTokenSource _ending = new();
@@ -84,6 +85,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the census", s_look, CountAsync),
             RepeatAsync("the list of uncounted buckets", TimeSpan.FromMinutes(1), PollUncountedAsync),
             RepeatAsync("the health of jobs and schedules", TimeSpan.FromSeconds(20), PollJobsAsync),
+            RepeatAsync("the protection of volumes", TimeSpan.FromSeconds(15), SurveyProtectionAsync),
             RepeatAsync("the wishes for tiers", TimeSpan.FromSeconds(10), ReconcileWishesAsync),
             RepeatAsync("the inventory of lost data", s_look, TakeInventoryAsync),
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
@@ -230,7 +232,32 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         OverdueWork[] found = looks
             ? await (await OpenDataAsync(cancellation)).FindOverdueAsync(s_scheduleGrace, cancellation)
             : [];
-        daemon.Jobs = new([.. found.SelectMany(pool => pool.Missed)], [.. found.SelectMany(pool => pool.Failed)]);
+        lock (_lock)
+        {
+            daemon.Jobs = daemon.Jobs with
+            {
+                Missed = [.. found.SelectMany(pool => pool.Missed)],
+                Failed = [.. found.SelectMany(pool => pool.Failed)],
+            };
+        }
+    }
+
+    // This reads all schedules and their pools' directories, so a cluster with many is surveyed less often.
+    private async Task SurveyProtectionAsync(CancellationToken cancellation)
+    {
+        var watch = Stopwatch.StartNew();
+        List<string> lapsed =
+            daemon.IsLeader && AgeAt(DateTimeOffset.UtcNow) > s_beforeSurveys
+                ? await (await OpenClientAsync(cancellation)).CallAsync(services =>
+                    services.Protection.SurveyAsync(cancellation)
+                )
+                : [];
+        lock (_lock)
+        {
+            daemon.Jobs = daemon.Jobs with { Lapsed = lapsed };
+        }
+
+        await Task.Delay(TimeSpan.FromSeconds(Math.Min(watch.Elapsed.TotalSeconds * 10, 120)), cancellation);
     }
 
     private async Task ReconcileWishesAsync(CancellationToken cancellation)

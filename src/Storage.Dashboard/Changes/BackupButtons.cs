@@ -11,6 +11,7 @@ internal static class BackupButtons
         new("volume backup create", Privilege.Volumes, "{volume} --target={target} --detach", CreateAsync),
         new("volume restore", Privilege.Volumes, "{backup} {+name} --target={target} --detach", RestoreAsync),
         new("volume backup rm", Privilege.Volumes, "!{*backup} --target={target}", RemoveAsync),
+        new("volume accept-lapse", Privilege.Volumes, "!{volume}", AcceptAsync),
     ];
 
     private static string Tell(Job job) => $"job {job.Id} ({job.Kind} {job.Description}): {job.State}; see Jobs";
@@ -31,6 +32,13 @@ internal static class BackupButtons
             Exclusive = true,
         };
         return Tell(await run.CallAsync(all => all.Jobs.StartAsync(all.RestoreJob, request, run.Caller, default)));
+    }
+
+    private static async Task<string> AcceptAsync(ChangeRun run)
+    {
+        var request = new AcceptLapsesRequest { Volume = run.Subject };
+        AcceptedLapses reply = await run.CallAsync(all => all.Protection.AcceptAsync(request, run.Caller, default));
+        return $"volume {run.Subject}: {string.Join("; ", reply.Lapses.DefaultIfEmpty("no lapse"))} (accepted)";
     }
 
     private static async Task<string> RemoveAsync(ChangeRun run)

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using Storage.Block;
 using Storage.Contracts;
 using Storage.Daemons.Monitors;
 using Storage.Observability;
@@ -117,14 +116,7 @@ internal sealed class ClusterReadings
     private async Task<Dictionary<string, VolumeLoad>> MeasureLoadsAsync(CancellationToken cancellation)
     {
         MonitorDataClient client = await _view.OpenClientAsync(cancellation);
-        VolumeTrafficList[] pools = await Task.WhenAll(
-            from pool in _view.Map.Pools.Where(VolumeName.MayHoldVolumes)
-            select client.CallAsync(all =>
-                all.VolumeUsage.ListTrafficAsync(new() { Pool = pool.Name }, Caller.Self, cancellation)
-            )
-        );
-        return pools
-            .SelectMany(pool => pool.Volumes)
+        return (await client.CallAsync(all => all.VolumeUsage.ListAllTrafficAsync(Caller.Self, cancellation)))
             .GroupBy(traffic => traffic.Volume.Split('@')[0])
             .ToDictionary(volume => volume.Key, VolumeLoad.Of);
     }

@@ -12,7 +12,7 @@ public sealed class StoredTargetDirectory : ITargetDirectory
     private readonly VolumeStore _store;
     private readonly Action<string> _warn;
     private readonly PacedLookups<TargetId, StoredTarget?> _targets;
-    private readonly PacedLookups<string, List<TargetId>> _hosts;
+    private readonly PacedLookups<string, (List<TargetId> Targets, bool IsWhole)> _hosts;
     private readonly PacedLookups<string, List<StoredTarget>> _discoveries;
     private readonly TargetWatcher _watcher;
 
@@ -23,7 +23,7 @@ public sealed class StoredTargetDirectory : ITargetDirectory
     {
         (_store, _warn) = (store, warn);
         _targets = new(store.Time, async (id, cancellation) => await store.Targets.FindAsync(id, cancellation));
-        _hosts = new(store.Time, ListAsync);
+        _hosts = new(store.Time, ListOfHostAsync);
         _discoveries = new(store.Time, ReadAllAsync);
         _watcher = new TargetWatcher(store, host => _hosts.GetAsync(host, default), warn);
     }
@@ -69,38 +69,57 @@ public sealed class StoredTargetDirectory : ITargetDirectory
         return _watcher.WatchHost(HostNames.IsValid(protocol, host) ? host : null, changed);
     }
 
-    private async Task<List<TargetId>> ListAsync(string host, CancellationToken cancellation)
+    private static async Task<List<TargetId>> ListAsync(PoolRound round, string host, CancellationToken cancellation)
     {
-        IReadOnlyList<TargetTable> tables = await _store.Targets.TablesAsync(cancellation);
-        List<TargetId>[] listed = await Task.WhenAll(
-            tables.Select(table => table.ListOfHostAsync(host, cancellation).AsTask())
+        VolumeTargets targets = round.Store.Targets;
+        List<List<TargetId>> listed = await round.EachAsync<List<TargetId>>(
+            await targets.PoolsAsync(cancellation),
+            async pool => await targets.TableOf(pool).ListOfHostAsync(host, cancellation)
         );
         return [.. listed.SelectMany(ids => ids).Distinct()];
     }
 
+    private async Task<(List<TargetId>, bool)> ListOfHostAsync(string host, CancellationToken cancellation)
+    {
+        using var round = new PoolRound(_store);
+        return (await ListAsync(round, host, cancellation), round.Unread.Count == 0);
+    }
+
     private async Task<List<StoredTarget>> ReadAllAsync(string host, CancellationToken cancellation)
     {
+        using var round = new PoolRound(_store);
         var found = new List<StoredTarget>();
-        foreach (TargetId[] some in (await ListAsync(host, cancellation)).Chunk(ReadsAtOnce))
+        var unread = new SortedSet<string>(StringComparer.Ordinal);
+        foreach (TargetId[] some in (await ListAsync(round, host, cancellation)).Chunk(ReadsAtOnce))
         {
-            found.AddRange(
-                (await Task.WhenAll(some.Select(id => TryFindAsync(id, cancellation)))).OfType<StoredTarget>()
-            );
+            found.AddRange((await Task.WhenAll(some.Select(TryFindAsync))).OfType<StoredTarget>());
+        }
+
+        unread.UnionWith(round.Unread);
+        foreach (string pool in unread)
+        {
+            // A host that is told of no target at all would forget those that it has.
+            _warn(found.Count > 0 ? $"discovery: {PoolRound.LeftOut(pool)}" : throw new SilentPoolException(pool));
         }
 
         return found;
-    }
 
-    // A tenant can damage the header of its own volume. That must not hide the host's other targets.
-    private async Task<StoredTarget?> TryFindAsync(TargetId id, CancellationToken cancellation)
-    {
-        try
+        // A tenant can damage the header of its own volume. That must not hide the host's other targets.
+        async Task<StoredTarget?> TryFindAsync(TargetId id)
         {
-            return await _store.Targets.FindAsync(id, cancellation);
-        }
-        catch (Exception e) when (e is Wire.MalformedDataException or VolumeException)
-        {
-            _warn($"discovery leaves target {id} out: {e.Message}");
+            try
+            {
+                return await round.Store.Targets.FindAsync(id, cancellation);
+            }
+            catch (SilentPoolException e)
+            {
+                unread.Add(e.Pool);
+            }
+            catch (Exception e) when (e is Wire.MalformedDataException or VolumeException)
+            {
+                _warn($"discovery leaves target {id} out: {e.Message}");
+            }
+
             return null;
         }
     }

@@ -11,11 +11,12 @@ namespace Storage.Gateway;
 /// pool is polled by itself, so one that does not answer delays no other.
 /// </summary>
 /// <param name="store">The cluster's volumes.</param>
-/// <param name="listOfHost">Lists the targets that a host may discover.</param>
+/// <param name="listOfHost">Lists the targets that a host may discover, and says whether all pools have answered.
+/// </param>
 /// <param name="warn">Takes a sentence about a failed poll.</param>
 internal sealed class TargetWatcher(
     VolumeStore store,
-    Func<string, Task<List<TargetId>>> listOfHost,
+    Func<string, Task<(List<TargetId> Targets, bool IsWhole)>> listOfHost,
     Action<string> warn
 )
 {
@@ -201,7 +202,11 @@ internal sealed class TargetWatcher(
         bool isRead = await GuardAsync(async () =>
         {
             HashSet<TargetId>? before = watched.Targets;
-            watched.Targets = [.. await listOfHost(watched.Name)];
+            (List<TargetId> listed, bool isWhole) = await listOfHost(watched.Name);
+
+            // The targets of a pool that does not answer are not gone, and may change when it is back.
+            watched.Targets = [.. listed, .. isWhole ? [] : before ?? []];
+            watched.IsStale |= !isWhole;
             if (before is not null && !before.SetEquals(watched.Targets) && _hosts.Contains(watched))
             {
                 watched.Changed();

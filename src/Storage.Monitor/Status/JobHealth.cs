@@ -10,8 +10,19 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
     /// <summary>Nothing is known to be wrong.</summary>
     public static JobHealth None { get; } = new([], []);
 
+    /// <summary>A sentence for each volume that has lost its protection.</summary>
+    public IReadOnlyList<string> Lapsed { get; init; } = [];
+
     internal void Judge(List<HealthFinding> findings)
     {
+        HealthReport.Add(
+            findings,
+            HealthCodes.ProtectionLapsed,
+            "volumes have lost their protection",
+            [.. Lapsed],
+            "mend the cause, or create the schedule again with --replace; if the lapse is intended, run 'storage "
+                + "volume accept-lapse VOLUME'"
+        );
         HealthReport.Add(
             findings,
             HealthCodes.ScheduleMissed,

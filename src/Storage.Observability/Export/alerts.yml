@@ -169,6 +169,13 @@ groups:
         annotations:
           summary: Scheduled snapshots or backups are overdue
           description: "'storage schedule ls' tells which, and why."
+      - alert: StorageProtectionLapsed
+        expr: max by (cluster) (storage_health_check{code="PROTECTION_LAPSED"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Volumes have lost their schedules or mirrors
+          description: "'storage health --detail' tells which, and why."
       - alert: StorageSiteLost
         expr: max by (cluster) (storage_health_check{code="SITE_LOST"}) > 0
         labels: {severity: critical}
@@ -179,7 +186,7 @@ groups:
         expr: >
           max by (cluster, code)
           (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND",
-          code!="SCHEDULE_MISSED", code!="DATA_LOST",
+          code!="SCHEDULE_MISSED", code!="PROTECTION_LAPSED", code!="DATA_LOST",
           code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST|OSD_DISK_(FAILING|HUNG|SLOW)|OSD_DATABASE_(LOW|FULL)"}) > 0
         for: 5m
         labels: {severity: warning}

@@ -43,13 +43,25 @@ public sealed record Census(
     private IReadOnlyList<VolumeUsage> Left { get; init; } = [];
 
     /// <summary>Measures the volumes of all pools, and all buckets.</summary>
-    public static async Task<Census> TakeAsync(VolumeStore store, OperatorBuckets s3, CancellationToken cancellation)
+    /// <param name="store">The volumes.</param>
+    /// <param name="s3">The buckets.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <param name="round">Leaves out the pools that do not answer; null waits for all.</param>
+    public static async Task<Census> TakeAsync(
+        VolumeStore store,
+        OperatorBuckets s3,
+        CancellationToken cancellation,
+        PoolRound? round = null
+    )
     {
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         var all = new List<VolumeUsage>();
         foreach (PoolInfo pool in PoolsIn(map))
         {
-            all.AddRange(await store.Usage.MeasureAsync(pool.Name, null, cancellation));
+            all.AddRange(await (round?.TryAsync(pool, MeasureAsync) ?? MeasureAsync()) ?? []);
+
+            async Task<IEnumerable<VolumeUsage>?> MeasureAsync() =>
+                await (round?.Store ?? store).Usage.MeasureAsync(pool.Name, null, cancellation);
         }
 
         List<(string, string?)> tenures = await VolumeListing.EachAsync(

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.S3.Users;
+using Storage.Volumes;
 
 namespace Storage.Observability;
 
@@ -23,6 +24,9 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
 
     private readonly UsageBucket _bucket = new(s3, client.Map!.Fsid);
     private Census? _sizes;
+
+    /// <summary>Leaves out the ledgers of pools that do not answer; null waits for all. Only for reading.</summary>
+    internal PoolRound? Round { get; init; }
 
     /// <summary>Writes the records of all hours that are over, and removes those older than 13 months.</summary>
     public async Task CloseAsync(DateTimeOffset now, CancellationToken cancellation)
@@ -144,11 +148,12 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
             PoolInfo pool in Census.PoolsIn(client.Map!).Union(client.Map!.Pools.Where(pool => pool.Id == s3.IndexPool))
         )
         {
-            all.AddRange(
-                (await UsageLedger.ReadAsync(client, pool.Id, cancellation)).Select(entry =>
+            all.AddRange(await (Round?.TryAsync(pool, ReadLedgerAsync) ?? ReadLedgerAsync()) ?? []);
+
+            async Task<IEnumerable<(long, UsageRecord)>?> ReadLedgerAsync() =>
+                (await UsageLedger.ReadAsync(Round?.Store.Client ?? client, pool.Id, cancellation)).Select(entry =>
                     (pool.Id, new UsageRecord(entry.Key, entry.Value))
-                )
-            );
+                );
         }
 
         return all;

@@ -33,13 +33,23 @@ public static class UsageBill
     /// <param name="by">What a row adds up.</param>
     /// <param name="progress">Takes the share of the month that is read, from 0 to 1.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="leftOut">Told each pool that does not answer, whose tenants then get no rows; null waits.</param>
     public static Task<List<BillRow>> MakeAsync(
         IObjectClient client,
         DateOnly month,
         BillGrouping by,
         Action<double> progress,
-        CancellationToken cancellation
-    ) => MakeAsync(new VolumeStore(client, TimeProvider.System, new Random()), month, by, progress, cancellation);
+        CancellationToken cancellation,
+        Action<string>? leftOut = null
+    ) =>
+        MakeAsync(
+            new VolumeStore(client, TimeProvider.System, new Random()),
+            month,
+            by,
+            progress,
+            cancellation,
+            leftOut
+        );
 
     /// <summary>The same with a store's client and clock.</summary>
     internal static async Task<List<BillRow>> MakeAsync(
@@ -47,11 +57,18 @@ public static class UsageBill
         DateOnly month,
         BillGrouping by,
         Action<double> progress,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        Action<string>? leftOut = null
     )
     {
+        using PoolRound? round = leftOut is null ? null : new PoolRound(volumes);
         var buckets = new OperatorBuckets(volumes.Client, volumes.Time, NullLogger.Instance);
-        var archive = new UsageArchive(volumes.Client, buckets, token => Census.TakeAsync(volumes, buckets, token));
+        var archive = new UsageArchive(volumes.Client, buckets, token =>
+            Census.TakeAsync(volumes, buckets, token, round)
+        )
+        {
+            Round = round,
+        };
         var from = new DateTimeOffset(month.Year, month.Month, 1, 0, 0, 0, default);
         DateTimeOffset to = from.AddMonths(1);
         var sums = new OrderedDictionary<UsageKey, UsageRecord>();
@@ -70,8 +87,16 @@ public static class UsageBill
             }
         }
 
+        // A row that lacks a part would be a wrong bill.
+        IReadOnlyList<string> unread = round?.Unread ?? [];
+        foreach (string pool in unread)
+        {
+            leftOut!(pool);
+        }
+
         List<UsageRecord[]> tenants = await VolumeListing.EachAsync(
-            sums.Values.GroupBy(sum => (sum.Key.Kind, sum.Key.Owner)),
+            sums.Values.Where(sum => sum.Key.Kind != UsageKey.Volume || !unread.Contains(sum.Key.Owner.Split('/')[0]))
+                .GroupBy(sum => (sum.Key.Kind, sum.Key.Owner)),
             async rows =>
             {
                 (string kind, string owner) = rows.Key;

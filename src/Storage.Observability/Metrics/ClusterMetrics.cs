@@ -21,6 +21,8 @@ public static class ClusterMetrics
                 .Add((int)(cluster.Check(code)?.Severity ?? HealthStatus.Ok) - 1, ("code", code.Name));
         }
 
+        page.Gauge("storage_volumes_protection_lapsed", "Volumes that have lost a schedule or mirror, unless muted")
+            .Add((long)(cluster.Check(HealthCodes.ProtectionLapsed)?.Count ?? 0));
         foreach (string name in status.Quorum.Monitors)
         {
             page.Gauge("storage_mon_in_quorum", "Whether the leader hears it")

@@ -33,6 +33,16 @@ internal sealed class BackupAccess
 
     private bool IsForJob { get; init; }
 
+    /// <summary>The target's name; empty for a command's own bucket.</summary>
+    public string Target => _target?.Name ?? "";
+
+    /// <summary>Whether a backup is out of the reach of tenants. Release 1.4 did not note who made one, so those of its
+    /// schedules count as an operator's, and only their own series removes them.</summary>
+    public static bool IsOperators(VolumeBackup backup) =>
+        backup.ByOperator
+        ?? backup.Series?.StartsWith(ScheduledBackups.SeriesPrefix, StringComparison.Ordinal)
+        ?? false;
+
     /// <summary>Lets a command use a bucket that it names itself.</summary>
     /// <exception cref="ServiceException">The caller is not this process itself.</exception>
     public static BackupAccess Of(DirectBucket bucket, Caller caller) =>
@@ -56,7 +66,7 @@ internal sealed class BackupAccess
         BackupRights rights = await BackupRights.OfAsync(context, caller, cancellation);
         BackupTargetRecord.CheckName(target);
         return
-            await new BackupTargetTable(context.Client).FindAsync(target, cancellation) is { } entry
+            await new BackupTargetTable(context.Store).FindAsync(target, cancellation) is { } entry
             && BackupTargetRecord.Decode(entry.Name, entry.Value) is var found
             && rights.MayKnow(found)
             ? new BackupAccess(caller, rights, found, null) { Collecting = context.BackupLimits.CollectingIn(target) }
@@ -116,7 +126,7 @@ internal sealed class BackupAccess
 
     /// <summary>Whether the caller has an access to the backups of a pool or namespace.</summary>
     public bool Allows(BackupPlace place, Access access) =>
-        Rights.IsOperator || (Rights.Has(place, access) && _target!.IsOpenTo(place));
+        Rights.IsOperator || (Rights.Has(place, access) && _target!.IsOpenTo(place, access));
 
     /// <summary>Requires an access to the backups of a pool or namespace.</summary>
     /// <exception cref="ServiceException">The caller lacks it, or the target is not open to that place.</exception>
@@ -127,7 +137,9 @@ internal sealed class BackupAccess
         {
             throw new ServiceException(
                 ErrorCode.NotPermitted,
-                $"backup target {_target!.Name} is not open to {place}; an operator can allow that"
+                Allows(place, Access.Read)
+                    ? $"backup target {Target} is open to {place} only for restores; an operator can allow more"
+                    : $"backup target {Target} is not open to {place}; an operator can allow that"
             );
         }
 

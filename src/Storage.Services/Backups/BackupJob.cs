@@ -17,6 +17,9 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
     /// <inheritdoc/>
     public override string Name => "backup";
 
+    /// <inheritdoc/>
+    public override bool IsBeyondTenants => true;
+
     /// <summary>The bucket that a command names in place of a target; the job then stays in this process.</summary>
     public DirectBucket? Bucket { get; init; }
 
@@ -144,11 +147,11 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
     )
     {
         CreateBackupRequest named = request.Clone();
+        var names = new Dictionary<string, string>(StringComparer.Ordinal);
         foreach ((int index, string text) in request.Volumes.Index())
         {
-            named.Volumes[index] = (
-                await context.Rights.RequireAsync(caller, text, Access.All, cancellation)
-            ).ToString();
+            named.Volumes[index] = names[text] = names.GetValueOrDefault(text)
+                ?? (await context.Rights.RequireAsync(caller, text, Access.All, cancellation)).ToString();
         }
 
         return named;

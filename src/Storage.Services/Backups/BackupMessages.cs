@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using Storage.Backup;
 using Storage.Coding;
 using Storage.Contracts;
@@ -7,8 +8,12 @@ namespace Storage.Services;
 /// <summary>Translates between what a repository holds and the messages of requests and results.</summary>
 internal static class BackupMessages
 {
-    public static Contracts.Backup Describe(BackupName name, VolumeBackup content) =>
-        new()
+    // A thousand backups have to fit into one answer.
+    private const int MostNoteBytes = 2 << 10;
+
+    public static Contracts.Backup Describe(BackupName name, VolumeBackup content)
+    {
+        var shown = new Contracts.Backup
         {
             Name = name.ToString(),
             Volume = name.Volume,
@@ -18,7 +23,25 @@ internal static class BackupMessages
             Snapshot = content.Snapshot,
             ReadBytes = content.ReadBytes,
             AddedBytes = content.AddedBytes,
+            ByOperator = BackupAccess.IsOperators(content),
         };
+        int room = MostNoteBytes;
+        foreach (
+            (string key, string value) in (content.Notes ?? new Dictionary<string, string>()).OrderBy(note =>
+                note.Key is not (InheritedNotes.Claim or InheritedNotes.ClaimNamespace or InheritedNotes.FileSystem)
+            )
+        )
+        {
+            int bytes = CodedOutputStream.ComputeStringSize(key) + CodedOutputStream.ComputeStringSize(value) + 4;
+            if (bytes <= room)
+            {
+                (shown.Notes[key], room) = (value, room - bytes);
+            }
+        }
+
+        shown.MoreNotes = shown.Notes.Count < content.Notes?.Count;
+        return shown;
+    }
 
     public static BackupCheck Check(BackupName name, string? problem) =>
         new()

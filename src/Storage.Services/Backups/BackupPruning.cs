@@ -10,24 +10,36 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
 {
     private readonly ExpiredBackups _expired = new(repository);
 
-    /// <summary>Removes those backups of some volumes that no rule keeps, and returns their names.</summary>
+    /// <summary>Removes those backups of some volumes that no rule keeps, and returns their names. The rules count the
+    /// backups of tenants apart, or a tenant could push an operator's out by making many.</summary>
     public async Task<List<string>> ExpireAsync(IEnumerable<string> volumes, Retention rules)
     {
         var removed = new List<string>();
         foreach (string volume in volumes.Distinct().ToArray())
         {
-            foreach (BackupName expired in await _expired.ExpireAsync(volume, rules, cancellation))
+            IReadOnlyList<BackupName> all = await repository.ListAsync(volume, cancellation);
+            if (rules.FindExpired(all, backup => backup.Time).Count == 0)
             {
-                access.Caller.Warn($"removed {expired}");
-                removed.Add(expired.ToString());
+                continue; // then none expires in a part of them either
+            }
+
+            List<(BackupName Name, VolumeBackup? Content)> read = await ReadAsync(all, static (_, _) => { });
+            foreach (
+                var apart in access.Rights.IsOperator
+                    ? read.GroupBy(backup => backup.Content?.ByOperator is false)
+                    : read.Where(backup => backup.Content is { } known && !BackupAccess.IsOperators(known))
+                        .GroupBy(_ => true)
+            )
+            {
+                removed.AddRange(await RemoveExpiredAsync(apart, rules));
             }
         }
 
         return removed;
     }
 
-    /// <summary>Removes those backups of one series that no rule keeps. It reads the description of each backup of the
-    /// volumes.</summary>
+    /// <summary>Removes those of the caller's backups of one series that no rule keeps. It reads the description of
+    /// each backup of the volumes.</summary>
     /// <param name="made">The backup that was just made of each volume. A later one has its time from a wrong clock, so
     /// it stays and displaces no other.</param>
     /// <param name="series">See <see cref="VolumeBackup.Series"/>.</param>
@@ -36,29 +48,37 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
     {
         foreach (BackupName newest in made)
         {
-            var own = new List<BackupName>();
-            foreach (BackupName backup in await repository.ListAsync(newest.Volume, cancellation))
-            {
-                try
-                {
-                    if (
-                        backup.Time <= newest.Time
-                        && (await repository.ReadAsync(backup, cancellation)).Series == series
-                    )
-                    {
-                        own.Add(backup);
-                    }
-                }
-                catch (Exception e) when (e is Wire.MalformedDataException or BackupException)
-                {
-                    access.Caller.Warn($"backup {backup} cannot be read, so no rule removes it: {e.Message}");
-                }
-            }
+            List<(BackupName Name, VolumeBackup? Content)> read = await ReadAsync(
+                (await repository.ListAsync(newest.Volume, cancellation)).Where(backup => backup.Time <= newest.Time),
+                (backup, why) => access.Caller.Warn($"backup {backup} cannot be read, so no rule removes it: {why}")
+            );
+            await RemoveExpiredAsync(
+                read.Where(backup =>
+                    backup.Content?.Series == series && backup.Content.ByOperator != !access.Rights.IsOperator
+                ),
+                rules
+            );
+        }
+    }
 
-            foreach (BackupName expired in rules.FindExpired(own, backup => backup.Time))
+    /// <summary>Requires that the caller may remove some backups.</summary>
+    /// <exception cref="ServiceException">One is an operator's, and the caller is none.</exception>
+    public async Task RequireOwnAsync(IEnumerable<BackupName> backups)
+    {
+        foreach (
+            (BackupName name, VolumeBackup? content) in await ReadAsync(
+                access.Rights.IsOperator ? [] : backups,
+                static (_, _) => { }
+            )
+        )
+        {
+            if (content is null || BackupAccess.IsOperators(content))
             {
-                await _expired.RemoveAsync(expired, cancellation);
-                access.Caller.Warn($"removed {expired}");
+                throw new ServiceException(
+                    ErrorCode.NotPermitted,
+                    $"nothing was removed: backup {name} {(content is null ? "cannot be read" : "is an operator's")}, "
+                        + "so only an operator can remove it"
+                );
             }
         }
     }
@@ -104,5 +124,56 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
         {
             access.Collecting?.Release();
         }
+    }
+
+    private async Task<List<string>> RemoveExpiredAsync(
+        IEnumerable<(BackupName Name, VolumeBackup? Content)> backups,
+        Retention rules
+    )
+    {
+        var removed = new List<string>();
+        foreach (
+            BackupName expired in await _expired.ExpireAsync([.. backups.Select(one => one.Name)], rules, cancellation)
+        )
+        {
+            access.Caller.Warn($"removed {expired}");
+            access.Caller.Removed(expired.ToString());
+            removed.Add(expired.ToString());
+        }
+
+        return removed;
+    }
+
+    // The content of a damaged backup is null, and one that was removed since it was listed is left out.
+    private async Task<List<(BackupName Name, VolumeBackup? Content)>> ReadAsync(
+        IEnumerable<BackupName> backups,
+        Action<BackupName, string> damaged
+    )
+    {
+        var read = new List<(BackupName, VolumeBackup?)>();
+        await OrderedReads.RunAsync(
+            backups.ToAsyncEnumerable(),
+            (name, stop) => repository.Bucket.TryReadAsync(name.Key, stop),
+            (name, bytes) =>
+            {
+                try
+                {
+                    if (bytes is not null)
+                    {
+                        var content = VolumeBackup.Open(repository.Vault, name, bytes, repository.ChunkSize);
+                        read.Add((name, content with { Pages = [], Notes = null }));
+                    }
+                }
+                catch (Wire.MalformedDataException e)
+                {
+                    damaged(name, e.Message);
+                    read.Add((name, null));
+                }
+
+                return Task.CompletedTask;
+            },
+            cancellation
+        );
+        return read;
     }
 }

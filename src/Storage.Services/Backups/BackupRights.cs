@@ -37,11 +37,15 @@ internal sealed class BackupRights(Capabilities rights, ClusterMap? map)
         IsOperator
         || (map?.FindPool(place.Pool) is { } pool && rights.OnVolumes(pool, place.Namespace).HasFlag(access));
 
+    /// <summary>Whether the caller may read anything in a pool.</summary>
+    public bool MayKnowPool(string pool) =>
+        IsOperator || rights.Items.Any(item => Has(new BackupPlace(pool, item.Namespace), Access.Read));
+
     /// <summary>Whether a target is open to a pool or namespace that the caller may read.</summary>
     public bool MayKnow(BackupTargetRecord target) =>
         IsOperator
         || target
-            .Allowed.Select(BackupPlace.Parse)
+            .Allowed.Select(BackupTargetRecord.PlaceOf)
             .Any(place =>
                 Has(place, Access.Read)
                 || (

@@ -157,12 +157,21 @@ internal sealed class BackupRun(
         [
             .. group.Snapshots.Where(old => old.Name.StartsWith(prefix, StringComparison.Ordinal)),
         ];
-        _ = await loop.RunAsync(() => ReadMembersAsync(store, access, group, cancellation));
+        IReadOnlyList<VolumeInfo> present = await loop.RunAsync(() =>
+            ReadMembersAsync(store, access, group, cancellation)
+        );
         while (
             earlier.Any(old => old.CreatedUnixMilliseconds / 1000 == repository.Time.GetUtcNow().ToUnixTimeSeconds())
         )
         {
             await Task.Delay(TimeSpan.FromMilliseconds(100), repository.Time, cancellation);
+        }
+
+        if (present.Any(VolumeGuards.IsAtSnapshotLimit))
+        {
+            // Reading the whole volumes is better than no backup.
+            await RemoveSnapshotsAsync(name, earlier);
+            earlier = [];
         }
 
         name = name with { Snapshot = prefix + BackupName.TimeText(repository.Time.GetUtcNow()) };
@@ -186,10 +195,15 @@ internal sealed class BackupRun(
         }
 
         // After a failure the next run may need an earlier snapshot to tell what has changed.
-        foreach (VolumeGroupSnapshot old in _failed.Count == 0 ? earlier : [])
+        await RemoveSnapshotsAsync(name, _failed.Count == 0 ? earlier : []);
+    }
+
+    private async Task RemoveSnapshotsAsync(VolumeName group, VolumeGroupSnapshot[] snapshots)
+    {
+        foreach (VolumeGroupSnapshot old in snapshots)
         {
             await loop.RunAsync(() =>
-                store.Groups.RemoveGroupSnapshotAsync(name with { Snapshot = old.Name }, cancellation)
+                store.Groups.RemoveGroupSnapshotAsync(group with { Snapshot = old.Name }, cancellation)
             );
         }
     }

@@ -15,13 +15,14 @@ public sealed class BackupService
 
     private readonly Func<string, Caller, CancellationToken, Task<BackupAccess>> _find;
     private readonly BackupLimits _limits = new();
+    private readonly VolumeStore? _store;
 
     /// <summary>For the targets that requests name.</summary>
     /// <param name="context">What it takes from the process.</param>
     public BackupService(ServiceContext context)
     {
         _find = (target, caller, cancellation) => BackupAccess.FindAsync(context, target, caller, cancellation);
-        _limits = context.BackupLimits;
+        (_limits, _store) = (context.BackupLimits, context.Store);
     }
 
     /// <summary>For a bucket that a command names itself. This needs no cluster, which may be lost by now, and so it
@@ -129,7 +130,8 @@ public sealed class BackupService
     }
 
     /// <summary>Removes backups by their exact times.</summary>
-    /// <exception cref="ServiceException">A name has no time, or the store fails.</exception>
+    /// <exception cref="ServiceException">A name has no time, a tenant names an operator's backup, or the store fails.
+    /// </exception>
     public async Task<RemoveBackupsReply> RemoveAsync(
         RemoveBackupsRequest request,
         Caller caller,
@@ -143,6 +145,7 @@ public sealed class BackupService
             throw new ServiceException(ErrorCode.Invalid, $"'{timeless}' names no backup: write VOLUME@TIME.");
         }
 
+        LoopCalls? loop = _store is null ? null : new LoopCalls();
         return await access.WithRepositoryAsync(RetryPolicy.Brief, RemoveAsync, cancellation);
 
         async Task<RemoveBackupsReply> RemoveAsync(Repository repository)
@@ -162,14 +165,22 @@ public sealed class BackupService
                 }
             }
 
+            var pruning = new BackupPruning(repository, access, cancellation);
+            await pruning.RequireOwnAsync(backups.Distinct());
             var reply = new RemoveBackupsReply();
             foreach (BackupName backup in backups.Distinct())
             {
                 await new ExpiredBackups(repository).RemoveAsync(backup, cancellation);
+                caller.Removed(backup.ToString());
                 reply.Removed.Add(backup.ToString());
             }
 
-            await new BackupPruning(repository, access, cancellation).CollectAsync(evenIfNotDue: true);
+            if (loop is not null)
+            {
+                await new LastBackups(_store!, loop, repository, access).ForgetAsync(backups, cancellation);
+            }
+
+            await pruning.CollectAsync(evenIfNotDue: true);
             return reply;
         }
     }

@@ -1,5 +1,6 @@
 using Storage.Backup;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Contracts;
 using Storage.S3Client;
 using Storage.S3Client.Credentials;
@@ -21,7 +22,8 @@ namespace Storage.Services;
 /// <param name="Keys">The store's keys.</param>
 /// <param name="Passphrase">The passphrase of the backups; null if they are not encrypted.</param>
 /// <param name="IsReadOnly">It serves only restores and imports.</param>
-/// <param name="Allowed">Each <c>POOL</c> or <c>POOL/NAMESPACE</c> whose tenants may use it, sorted.</param>
+/// <param name="Allowed">Each <c>POOL</c> or <c>POOL/NAMESPACE</c> whose tenants may use it, sorted. With
+/// <c>:restore</c> behind it they may only read.</param>
 internal sealed record BackupTargetRecord(
     string Name,
     string Url,
@@ -33,6 +35,7 @@ internal sealed record BackupTargetRecord(
     IReadOnlyList<string> Allowed
 )
 {
+    private const string OnlyRestore = ":restore";
     private const byte FormatVersion = 1;
     private const int LongestText = 1024;
     private const int LongestPassphrase = 8192;
@@ -84,7 +87,7 @@ internal sealed record BackupTargetRecord(
             request.ReadOnly,
             [
                 .. request
-                    .Allow.Select(text => BackupPlace.Parse(text).ToString())
+                    .Allow.Select(text => PlaceOf(text) + (IsForRestores(text) ? OnlyRestore : ""))
                     .Distinct()
                     .Order(StringComparer.Ordinal),
             ]
@@ -152,8 +155,26 @@ internal sealed record BackupTargetRecord(
         return writer.ToArray();
     }
 
-    /// <summary>Whether the tenants of a pool or namespace may use it.</summary>
-    public bool IsOpenTo(BackupPlace place) => Allowed.Contains(place.Pool) || Allowed.Contains(place.ToString());
+    /// <summary>Whether the tenants of a pool or namespace have an access to their backups in it.</summary>
+    public bool IsOpenTo(BackupPlace place, Access access) =>
+        Allowed.Contains(place.Pool)
+        || Allowed.Contains(place.ToString())
+        || (
+            access == Access.Read
+            && (Allowed.Contains(place.Pool + OnlyRestore) || Allowed.Contains(place + OnlyRestore))
+        );
+
+    /// <summary>Whether an entry of <see cref="Allowed"/> lets tenants only read.</summary>
+    public static bool IsForRestores(string allowed) => allowed.EndsWith(OnlyRestore, StringComparison.Ordinal);
+
+    /// <summary>The pool or namespace of an entry of <see cref="Allowed"/>.</summary>
+    /// <exception cref="ServiceException">It names none.</exception>
+    public static BackupPlace PlaceOf(string allowed)
+    {
+        string place = IsForRestores(allowed) ? allowed[..^OnlyRestore.Length] : allowed;
+        Expect(!place.Contains(':'), $"allow takes POOL or POOL/NAMESPACE, and behind it nothing or '{OnlyRestore}'");
+        return BackupPlace.Parse(place);
+    }
 
     /// <summary>Opens its bucket; nothing is sent yet.</summary>
     /// <param name="policy">Time limits and attempts.</param>

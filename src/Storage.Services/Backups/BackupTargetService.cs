@@ -12,7 +12,7 @@ public sealed class BackupTargetService(ServiceContext context)
 {
     private const int MostTargets = 100;
 
-    private readonly BackupTargetTable _table = new(context.Client);
+    private readonly BackupTargetTable _table = new(context.Store);
 
     /// <summary>Adds a target after trying it out. Only operators may, because gateways dial its address.</summary>
     /// <exception cref="ServiceException">The name belongs to another target, or the store refuses.</exception>
@@ -24,6 +24,16 @@ public sealed class BackupTargetService(ServiceContext context)
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
         var target = BackupTargetRecord.From(request);
+        if (target.Allowed.Any(BackupTargetRecord.IsForRestores))
+        {
+            await JobService.RequireLevelAsync(
+                context,
+                "targets for restores alone",
+                cancellation,
+                FormatLevel.Protection
+            );
+        }
+
         byte[] value = target.Encode();
         BackupTargetTable.Entry? before = await FindReplaceableAsync();
         await BackupFailures.OffLoopAsync(() => TryOutAsync(target, request.CreateBucket, cancellation));
@@ -32,11 +42,12 @@ public sealed class BackupTargetService(ServiceContext context)
             before = await FindReplaceableAsync();
         }
 
+        await RenewCopiesAsync(caller, cancellation);
         return target.Describe(forOperator: true);
 
         async Task<BackupTargetTable.Entry?> FindReplaceableAsync()
         {
-            List<BackupTargetTable.Entry> all = await _table.ListAsync("", cancellation);
+            (List<BackupTargetTable.Entry> all, _) = await _table.ListAsync(cancellation);
             BackupTargetTable.Entry? found = all.Find(entry => entry.Name == target.Name);
             if (found is null && all.Count >= MostTargets)
             {
@@ -64,7 +75,9 @@ public sealed class BackupTargetService(ServiceContext context)
         int size = Pages.SizeOf(request.PageSize);
         string after = Pages.KeyOf(request.PageToken);
         var reply = new ListBackupTargetsReply();
-        foreach (BackupTargetTable.Entry entry in await _table.ListAsync("", cancellation))
+        (List<BackupTargetTable.Entry> all, IReadOnlyList<string> unread) = await _table.ListAsync(cancellation);
+        caller.Report(unread.Where(rights.MayKnowPool), reply.UnreadPools);
+        foreach (BackupTargetTable.Entry entry in all)
         {
             if (string.CompareOrdinal(entry.Name, after) <= 0 || TryDecode(entry) is not { } target)
             {
@@ -110,12 +123,21 @@ public sealed class BackupTargetService(ServiceContext context)
         await context.Rights.RequireOperatorAsync(caller, cancellation);
         BackupTargetRecord.CheckName(request.Name);
         bool removed = false;
-        while (await _table.FindAsync(request.Name, cancellation) is { } entry)
+        while ((await _table.ListAsync(cancellation)).Targets.Find(one => one.Name == request.Name) is { } entry)
         {
             removed |= await _table.TryReplaceAsync(entry.Name, entry, null, cancellation);
         }
 
+        await RenewCopiesAsync(caller, cancellation);
         return new RemoveBackupTargetReply { Removed = removed };
+    }
+
+    private async Task RenewCopiesAsync(Caller caller, CancellationToken cancellation)
+    {
+        foreach (string pool in await _table.RenewCopiesAsync(cancellation))
+        {
+            caller.Warn($"pool {pool} does not answer: its copy of the targets is renewed when it is back");
+        }
     }
 
     // Does what a backup will do. A wrong passphrase or a missing right should show now, and not at night.

@@ -3,48 +3,64 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Volumes;
 
 namespace Storage.Services;
 
-/// <summary>The stored backup targets: keys and values of an object that OSDs reserve for
-/// operators. A new target goes to the pool <c>volumes</c>, or else to the oldest pool for volumes. All such pools are
-/// searched, so that targets survive the renaming of theirs. Used on the client's loop.</summary>
-/// <param name="client">The client.</param>
-internal sealed class BackupTargetTable(IObjectClient client)
+/// <summary>
+/// The stored backup targets: keys and values of an object that OSDs reserve for operators. A new target goes to the
+/// pool <c>volumes</c>, or else to the oldest pool for volumes. All such pools are searched, so that targets survive
+/// the renaming of theirs. While a target's pool does not answer, its <see cref="BackupTargetCopies"/> stand in for it.
+/// Used on the client's loop.
+/// </summary>
+/// <param name="store">The volumes.</param>
+internal sealed class BackupTargetTable(VolumeStore store)
 {
     /// <summary>A target's stored value, and the pool that has it.</summary>
     internal sealed record Entry(long Pool, string Name, byte[] Value);
 
     /// <summary>Finds a target; null if there is none of that name.</summary>
-    public async Task<Entry?> FindAsync(string name, CancellationToken cancellation) =>
-        (await ListAsync(name, cancellation)).Find(entry => entry.Name == name);
-
-    /// <summary>The targets whose names begin with a text, in the order of their names.</summary>
-    public async Task<List<Entry>> ListAsync(string prefix, CancellationToken cancellation)
+    /// <exception cref="SilentPoolException">It may be in a pool that does not answer.</exception>
+    public async Task<Entry?> FindAsync(string name, CancellationToken cancellation)
     {
-        var found = new List<Entry>();
-        (string table, long[] pools) = await LocateAsync(cancellation);
-        foreach (long pool in pools)
+        while (true)
         {
-            try
+            using var round = new PoolRound(store);
+            PoolInfo[] pools = await LocateAsync(cancellation);
+            Entry? found = await round.FirstAsync(pools, async pool =>
+                (await ReadAsync(round, pool, name, cancellation)).Find(entry => entry.Name == name)
+            );
+            found ??= (await BackupTargetCopies.ReadOfUnreadAsync(round, pools, cancellation)).Find(copy =>
+                copy.Name == name
+            );
+            if (found is not null || round.Unread.Count == 0)
             {
-                found.AddRange(
-                    (await client.ReadOmapAsync(pool, table, "read the backup targets", cancellation, prefix)).Select(
-                        entry => new Entry(pool, entry.Key, entry.Value)
-                    )
-                );
+                return found;
             }
-            catch (ObjectOperationException e) when (e.Result == ResultCode.NotPermitted)
+
+            // While no pool answers, as just after the loss of a disk, the request waits like any other.
+            if (round.Unread.Count < pools.Length)
             {
-                throw new ServiceException(
-                    ErrorCode.NotPermitted,
-                    "only operators and gateways may read the keys of a backup target: name a bucket of your own with "
-                        + "--bucket, or use the target through a gateway's API"
-                );
+                round.ThrowIfUnread($"a backup target {name}");
             }
         }
+    }
 
-        return [.. found.DistinctBy(entry => entry.Name).OrderBy(entry => entry.Name, StringComparer.Ordinal)];
+    /// <summary>Lists the targets in the order of their names, and the pools that do not answer.</summary>
+    public async Task<(List<Entry> Targets, IReadOnlyList<string> Unread)> ListAsync(CancellationToken cancellation)
+    {
+        using var round = new PoolRound(store);
+        return (await ListAsync(round, await LocateAsync(cancellation), cancellation), round.Unread);
+    }
+
+    /// <summary>Makes the copies in all pools that answer equal to the targets.</summary>
+    /// <returns>The pools that do not answer.</returns>
+    public async Task<IReadOnlyList<string>> RenewCopiesAsync(CancellationToken cancellation)
+    {
+        using var round = new PoolRound(store);
+        PoolInfo[] pools = await LocateAsync(cancellation);
+        await BackupTargetCopies.RenewAsync(round, pools, () => ListAsync(round, pools, cancellation), cancellation);
+        return round.Unread;
     }
 
     /// <summary>Stores or removes a target, if it still is what was read.</summary>
@@ -55,24 +71,20 @@ internal sealed class BackupTargetTable(IObjectClient client)
     /// <returns>False if somebody else has changed it meanwhile.</returns>
     public async Task<bool> TryReplaceAsync(string name, Entry? before, byte[]? value, CancellationToken cancellation)
     {
-        (string table, long[] pools) = await LocateAsync(cancellation);
         long pool = before?.Pool
-            ?? (
-                pools is [long first, ..]
-                    ? first
-                    : throw new ServiceException(
-                        ErrorCode.Refused,
-                        "targets are kept in a pool for volumes, and there is none: 'storage pool create' makes one"
-                    )
+            ?? (await LocateAsync(cancellation)).FirstOrDefault()?.Id
+            ?? throw new ServiceException(
+                ErrorCode.Refused,
+                "targets are kept in a pool for volumes, and there is none: 'storage pool create' makes one"
             );
         byte[] key = Encoding.UTF8.GetBytes(name);
         ObjectOperation change = new ObjectOperation().Add(OperationCode.CompareOmap, key: key, value: before?.Value);
         _ = value is null
             ? change.Add(OperationCode.RemoveOmap, key: key)
             : change.Add(OperationCode.SetOmap, key: key, value: value);
-        using OperationResult result = await client.ExecuteAsync(
+        using OperationResult result = await store.Client.ExecuteAsync(
             pool,
-            table,
+            OperatorObjects.NameIn(store.Client.Map!, OperatorObjects.Targets),
             change,
             new OperationContext(EvenIfFull: true),
             cancellation
@@ -86,10 +98,50 @@ internal sealed class BackupTargetTable(IObjectClient client)
         return true;
     }
 
-    private async Task<(string Table, long[] Pools)> LocateAsync(CancellationToken cancellation)
+    private static async Task<List<Entry>> ListAsync(PoolRound round, PoolInfo[] pools, CancellationToken cancellation)
     {
-        ClusterMap map = await client.WaitForMapAsync(Epoch.None, cancellation);
-        map = map.Level < FormatLevel.OperatorObjects ? await client.ConfirmMapAsync(cancellation) : map;
+        List<List<Entry>> found = await round.EachAsync<List<Entry>>(pools, async pool =>
+            await ReadAsync(round, pool, "", cancellation)
+        );
+        found.Add(await BackupTargetCopies.ReadOfUnreadAsync(round, pools, cancellation));
+        return
+        [
+            .. found
+                .SelectMany(some => some)
+                .DistinctBy(entry => entry.Name)
+                .OrderBy(entry => entry.Name, StringComparer.Ordinal),
+        ];
+    }
+
+    private static async Task<List<Entry>> ReadAsync(
+        PoolRound round,
+        PoolInfo pool,
+        string prefix,
+        CancellationToken cancellation
+    )
+    {
+        IObjectClient client = round.Store.Client;
+        string table = OperatorObjects.NameIn(client.Map!, OperatorObjects.Targets);
+        try
+        {
+            return (
+                await client.ReadOmapAsync(pool.Id, table, "read the backup targets", cancellation, prefix)
+            ).ConvertAll(entry => new Entry(pool.Id, entry.Key, entry.Value));
+        }
+        catch (ObjectOperationException e) when (e.Result == ResultCode.NotPermitted)
+        {
+            throw new ServiceException(
+                ErrorCode.NotPermitted,
+                "only operators and gateways may read the keys of a backup target: name a bucket of your own with "
+                    + "--bucket, or use the target through a gateway's API"
+            );
+        }
+    }
+
+    private async Task<PoolInfo[]> LocateAsync(CancellationToken cancellation)
+    {
+        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
+        map = map.Level < FormatLevel.OperatorObjects ? await store.Client.ConfirmMapAsync(cancellation) : map;
         if (map.Level < FormatLevel.OperatorObjects)
         {
             throw new ServiceException(
@@ -99,10 +151,12 @@ internal sealed class BackupTargetTable(IObjectClient client)
             );
         }
 
-        IEnumerable<PoolInfo> pools = map
-            .Pools.Where(VolumeName.MayHoldVolumes)
-            .OrderBy(pool => pool.Name != VolumeName.DefaultPool)
-            .ThenBy(pool => pool.Id);
-        return (OperatorObjects.NameIn(map, OperatorObjects.Targets), [.. pools.Select(pool => pool.Id)]);
+        return
+        [
+            .. map
+                .Pools.Where(VolumeName.MayHoldVolumes)
+                .OrderBy(pool => pool.Name != VolumeName.DefaultPool)
+                .ThenBy(pool => pool.Id),
+        ];
     }
 }

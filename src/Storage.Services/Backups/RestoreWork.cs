@@ -31,7 +31,9 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
             {
                 BackupName from = await BackupAccess.FindBackupAsync(repository, request.Backup, cancellation);
                 string identity = BackupSource.IdentityOf(repository, from);
-                _ = await _loop.RunAsync(() => FindMadeAsync(name, identity, request.Exclusive));
+                VolumeBackup content = await repository.ReadAsync(from, cancellation);
+                long size = content.Size - content.DataOffset;
+                await _loop.RunAsync(() => ExpectPlaceAsync(name, size, identity, request.Exclusive));
                 return (from.ToString(), identity);
             },
             cancellation
@@ -46,7 +48,7 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
         return access.WithBucketAsync(RetryPolicy.Brief, async bucket =>
         {
             (ObjectSource source, _) = await OpenImageAsync(bucket, request, _ => { });
-            _ = await _loop.RunAsync(() => FindMadeAsync(name, source.Identity, request.Exclusive));
+            await _loop.RunAsync(() => ExpectPlaceAsync(name, source.Size, source.Identity, request.Exclusive));
             return source.Identity;
         });
     }
@@ -64,13 +66,17 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
                     BackupName from = await BackupAccess.FindBackupAsync(repository, state.Backup, cancellation);
                     VolumeBackup content = await repository.ReadAsync(from, cancellation);
                     var source = new BackupSource(repository, from, content, access.Caller.Progress);
+                    Dictionary<string, string> notes = InheritedNotes.Of(
+                        content.Notes ?? new Dictionary<string, string>(),
+                        isOriginal: from.Volume == name.ToString()
+                    );
 
                     try
                     {
                         // A job trusts only its own note of progress: a command of release 1.3 may have written to the
                         // volume since another job left one.
                         return await _loop.RunAsync(() =>
-                            FillAsync(name, source, state, run, state.Volume is not null)
+                            FillAsync(name, source, state, run, state.Volume is not null, notes)
                         );
                     }
                     catch (MissingChunkException)
@@ -246,7 +252,8 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
         IImportSource source,
         FillState state,
         JobRun run,
-        bool resumes
+        bool resumes,
+        Dictionary<string, string>? notes = null
     )
     {
         if (source.Identity != state.Source)
@@ -266,11 +273,26 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
             return made;
         }
 
-        return await store.Import.MakeOfSourceAsync(name, source, resumes, cancellation, volume =>
+        return await store.Import.MakeOfSourceAsync(name, source, resumes, cancellation, async volume =>
         {
+            if (notes is not null && state.Volume is null)
+            {
+                // An interrupted restore of another backup may have left its notes.
+                await store.Metadata.ReplaceAllAsync(volume, notes, cancellation);
+            }
+
             state.Volume = VolumeReferences.Of(volume);
-            return run.SaveAsync(state, cancellation);
+            await run.SaveAsync(state, cancellation);
         });
+    }
+
+    private async ValueTask ExpectPlaceAsync(VolumeName name, long size, string identity, bool exclusive)
+    {
+        _ = await FindMadeAsync(name, identity, exclusive);
+        if (await store.Import.TryGetAsync(name, cancellation) is null)
+        {
+            await store.Namespaces.ExpectRoomAsync(name, size, cancellation);
+        }
     }
 
     // Null if the name is free, or belongs to an interrupted import. Any other volume of that name is refused.

@@ -29,6 +29,8 @@ internal sealed class SnapshotBackup(
     /// <summary>See <see cref="VolumeBackup.Series"/>.</summary>
     public string? Series { get; init; }
 
+    private LastBackups Marks => new(store, loop, repository, access);
+
     /// <summary>What the names of the snapshots that backups take for a repository begin with.</summary>
     public static string SnapshotPrefix(Repository repository) => $"backup-{repository.Id}-";
 
@@ -58,13 +60,21 @@ internal sealed class SnapshotBackup(
         info = await ReadAsync(info.Name, info.Id);
         if (previous is not null && IsOfThisJob(FindReady(info, previous.SnapshotId)))
         {
+            await Marks.NoteAsync(info, earlier[^1], cancellation);
             await RemoveSnapshotsAsync(info, other => other != previous.Snapshot, cancellation);
             return (earlier[^1], previous);
         }
 
         // Killed runs have left these, and would else pile up until the volume can take no snapshot.
         await TryRemoveSnapshotsAsync(info, other => other != previous?.Snapshot, cancellation);
-        name = name with { Snapshot = await NameSnapshotAsync(await ReadAsync(info.Name, info.Id), earlier) };
+        info = await ReadAsync(info.Name, info.Id);
+        if (VolumeGuards.IsAtSnapshotLimit(info))
+        {
+            // Reading the whole volume is better than no backup.
+            await TryRemoveSnapshotsAsync(info, _ => true, cancellation);
+        }
+
+        name = name with { Snapshot = await NameSnapshotAsync(info, earlier) };
         (BackupName, VolumeBackup) made;
         try
         {
@@ -168,6 +178,22 @@ internal sealed class SnapshotBackup(
         volume.IsBulk = true;
         ExpectId(volume.Info, volumeId);
         VolumeSnapshot snapshot = volume.Info.Snapshot!;
+        var time = DateTimeOffset.FromUnixTimeSeconds(snapshot.CreatedUnixMilliseconds / 1000);
+
+        // A tenant's backup must neither replace an operator's of the same second, nor hide it from a restore.
+        foreach (BackupName twin in earlier.Where(other => other.Time == time && !access.Rights.IsOperator))
+        {
+            if (await TryReadAsync(twin) is { } old && BackupAccess.IsOperators(old))
+            {
+                return (old.VolumeId, old.SnapshotId) == (volumeId, snapshot.Id)
+                    ? (twin, old)
+                    : throw new ServiceException(
+                        ErrorCode.Exists,
+                        $"an operator's backup {twin} exists: back up a snapshot of another second"
+                    );
+            }
+        }
+
         VolumeSnapshot? since = FindReady(volume.Info, previous?.SnapshotId);
 
         // Ids count within a pool: in another cluster that has this volume, the id may be another snapshot's.
@@ -187,6 +213,9 @@ internal sealed class SnapshotBackup(
             throw new BackupException($"a snapshot of {whole} was removed while the backup needed it: repeat it");
         }
 
+        Dictionary<string, string> notes = await loop.RunAsync(() =>
+            store.Metadata.ReadValidAsync(after, cancellation)
+        );
         var content = new VolumeBackup
         {
             VolumeId = volumeId,
@@ -195,15 +224,13 @@ internal sealed class SnapshotBackup(
             Snapshot = snapshot.Name,
             SnapshotId = snapshot.Id,
             Series = Series,
+            ByOperator = access.Rights.IsOperator,
+            Notes = notes.Count > 0 ? notes : null,
             ReadBytes = readBytes,
             AddedBytes = addedBytes,
             Pages = pages,
         };
-        var backup = new BackupName(
-            whole.ToString(),
-            DateTimeOffset.FromUnixTimeSeconds(snapshot.CreatedUnixMilliseconds / 1000),
-            session.Id
-        );
+        var backup = new BackupName(whole.ToString(), time, session.Id);
         await session.FinishAsync(backup, content, cancellation);
 
         // A snapshot that is backed up again still has one backup.
@@ -215,6 +242,7 @@ internal sealed class SnapshotBackup(
             }
         }
 
+        await Marks.NoteAsync(after, backup, cancellation);
         return (backup, content);
     }
 

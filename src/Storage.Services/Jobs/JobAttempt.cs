@@ -5,6 +5,7 @@ using Storage.Client;
 using Storage.Contracts;
 using Storage.Contracts.Records;
 using Storage.Messaging;
+using Storage.Volumes;
 
 namespace Storage.Services;
 
@@ -273,7 +274,10 @@ internal sealed class JobAttempt(
             return;
         }
 
-        await EndAsync(record => record.Job.Error = error, waiter is null && Alarms(JobStates.CodeOf(error)));
+        await EndAsync(
+            record => record.Job.Error = error,
+            waiter is null && Alarms(JobStates.CodeOf(error)) && !VolumeNamespaces.IsOverQuota(failure)
+        );
     }
 
     // After a takeover, another command may hold the volume's lock for a while.

@@ -33,6 +33,9 @@ public abstract class JobKind
     /// </summary>
     public virtual bool ChecksRightsItself => false;
 
+    /// <summary>Whether a job that an operator has submitted is cancelled only by operators.</summary>
+    public virtual bool IsBeyondTenants => false;
+
     internal abstract VolumeReference? SourceIn(ByteString state);
 
     internal abstract IMessage ParseRequest(ByteString request);

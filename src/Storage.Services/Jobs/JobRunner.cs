@@ -81,7 +81,7 @@ public sealed class JobRunner(ClusterServices services)
     /// <summary>Whether this gateway may run another job of a namespace.</summary>
     internal bool HasRoom((long Pool, string Tenant) home) =>
         IsRunning
-        && _slots.Count < Context.Jobs.MostRunning
+        && _slots.Values.Count(slot => !IsSilent(slot.Home.Pool)) < Context.Jobs.MostRunning
         && _slots.Values.Count(slot => slot.Home == home) < Context.Jobs.MostRunningPerTenant;
 
     /// <summary>Goes on with a job that this gateway has just begun.</summary>
@@ -93,6 +93,11 @@ public sealed class JobRunner(ClusterServices services)
         _slots.GetValueOrDefault(id)?.Attempt?.Interrupt();
         _wake.TrySetResult();
     }
+
+    // The jobs of a pool that is down only wait, and must not take the places of the other pools' jobs.
+    private bool IsSilent(long pool) =>
+        _pools.GetValueOrDefault(pool) is { Polling.IsCompleted: false } jobs
+        && Context.Time.GetElapsedTime(jobs.PollBegan) > Context.Jobs.Patience;
 
     // Each pool has its own poll, so one that does not answer holds up no other.
     private void PollPools(ClusterMap map)
@@ -112,6 +117,7 @@ public sealed class JobRunner(ClusterServices services)
                 );
             if (jobs.Polling.IsCompleted)
             {
+                jobs.PollBegan = Context.Time.GetTimestamp();
                 jobs.Polling = TryAsync($"the jobs of pool {pool.Name}", () => PollAsync(pool, jobs));
             }
 
@@ -261,6 +267,8 @@ public sealed class JobRunner(ClusterServices services)
         public Dictionary<string, long> LastStarts { get; } = [];
 
         public Task Polling { get; set; } = Task.CompletedTask;
+
+        public long PollBegan { get; set; }
 
         public long? LastExpiry { get; set; }
 

@@ -106,16 +106,18 @@ public sealed class JobService(ClusterServices services)
         );
         var reply = new ListJobsReply();
         reply.NextPageToken = await listing.ReadPageAsync(
+            OperatorObjects.Jobs,
             request.Active ? JobTable.ActiveKeys : JobTable.TenantKeys,
-            async (pool, prefix, after, most) =>
+            async (client, pool, prefix, after, most) =>
             {
-                var table = new JobTable(Context.Client, pool);
+                var table = new JobTable(client, pool);
                 List<(string Key, string Id)> index = await table.ListIndexAsync(prefix, after, most, cancellation);
                 List<StoredJob> jobs = await table.ReadAsync(index.Select(entry => entry.Id), cancellation);
                 reply.Jobs.AddRange(jobs.Where(job => MaySee(listing.Rights, listing.Map, job)).Select(job => job.Job));
                 return [.. index.Select(entry => entry.Key)];
             }
         );
+        caller.Report(listing.Unread, reply.UnreadPools);
         return reply;
     }
 
@@ -156,6 +158,14 @@ public sealed class JobService(ClusterServices services)
             StoredJob job = await FindAsync(request.Id, caller, cancellation);
             string pool = Context.Client.Map!.FindPool(job.Pool)?.Name ?? job.Job.Pool;
             await Context.Rights.RequireAsync(caller, pool, NamespaceOf(job.Tenant), Access.Write, cancellation);
+            if (
+                services.FindJobKind(job.Job.Kind) is { IsBeyondTenants: true }
+                && Submitters.IsOperator(Context.Client.Map!, job.Job.Submitter)
+            )
+            {
+                await Context.Rights.RequireOperatorForAsync(caller, $"job {job.Id}", cancellation);
+            }
+
             var table = new JobTable(Context.Client, job.Pool);
             if (job.Job.Done)
             {
@@ -174,7 +184,7 @@ public sealed class JobService(ClusterServices services)
         }
     }
 
-    /// <summary>Refuses jobs or schedules in a cluster whose OSDs may not protect their records yet.</summary>
+    /// <summary>Refuses what needs a format level, by default that at which OSDs protect jobs and schedules.</summary>
     internal static async Task RequireLevelAsync(
         ServiceContext context,
         string what,
@@ -189,7 +199,7 @@ public sealed class JobService(ClusterServices services)
         {
             throw new ServiceException(
                 ErrorCode.Refused,
-                $"{what} need format level {level}: end the upgrade first, with 'storage cluster " + "finish-upgrade'"
+                $"{what} need format level {level}: end the upgrade first, with 'storage cluster finish-upgrade'"
             );
         }
     }

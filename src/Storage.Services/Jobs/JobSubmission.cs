@@ -45,7 +45,7 @@ internal sealed class JobSubmission
         CancellationToken cancellation
     )
     {
-        JobScope scope = await kind.AuthorizeAsync(request, caller, cancellation);
+        // The size comes first, because the rights may cost a lookup for each name.
         (IMessage stored, bool isPinned) = kind.Store(request);
         FieldDescriptor? idField = stored.Descriptor.FindFieldByName("request_id");
         string requestId = idField?.Accessor.GetValue(stored) as string ?? "";
@@ -58,6 +58,7 @@ internal sealed class JobSubmission
             );
         }
 
+        JobScope scope = await kind.AuthorizeAsync(request, caller, cancellation);
         PoolInfo pool = await context.Store.Directory.FindPoolAsync(scope.Home, cancellation);
         var record = new JobRecord
         {

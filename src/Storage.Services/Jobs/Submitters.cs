@@ -11,6 +11,10 @@ internal static class Submitters
             ? (caller.Principal == Principal.Inside ? context.Identity?.Name : null) ?? ""
             : caller.Principal.Name;
 
+    /// <summary>Whether a stored name is that of an operator at present.</summary>
+    public static bool IsOperator(ClusterMap map, string name) =>
+        name.Length == 0 || map.Security.Entities.GetValueOrDefault(name) is { Rights.IsOperator: true };
+
     /// <summary>The caller for a stored name. The work outlives the identity's key, but not the identity.</summary>
     /// <exception cref="ServiceException">The identity was removed.</exception>
     public static async ValueTask<Caller> FindAsync(ServiceContext context, string name, CancellationToken cancellation)

@@ -1,6 +1,8 @@
 using System.Globalization;
 using Storage.Block;
+using Storage.Client;
 using Storage.Cluster;
+using Storage.Volumes;
 
 namespace Storage.Services;
 
@@ -17,6 +19,14 @@ internal sealed class TenantListing
 
     /// <summary>The caller's rights.</summary>
     public required Capabilities Rights { get; init; }
+
+    /// <summary>The pools that the page lacks because they do not answer.</summary>
+    public IReadOnlyList<string> Unread { get; private set; } = [];
+
+    private VolumeStore Store { get; init; } = null!;
+
+    // Who names a pool waits for it, as with every other request.
+    private bool IsOfOnePool { get; init; }
 
     /// <summary>Checks a request's rights and ranges.</summary>
     public static async Task<TenantListing> BeginAsync(
@@ -41,6 +51,8 @@ internal sealed class TenantListing
         var listing = new TenantListing
         {
             Map = map,
+            Store = context.Store,
+            IsOfOnePool = wanted.Pool.Length > 0,
             Rights = caller.Principal.RightsIn(map)!,
             _size = Pages.SizeOf(page.Size),
             _after = Pages.KeyOf(page.Token),
@@ -66,33 +78,52 @@ internal sealed class TenantListing
     }
 
     /// <summary>Reads one page.</summary>
+    /// <param name="table">The kind of <see cref="OperatorObjects"/> that has the records.</param>
     /// <param name="keys">How all keys begin.</param>
-    /// <param name="read">Gets a pool, a prefix, the last key before and a count. It reads up to so many records and
-    /// returns their keys.</param>
+    /// <param name="read">Gets a client, a pool, a prefix, the last key before and a count. It reads up to so many
+    /// records and returns their keys.</param>
     /// <returns>The token of the next page; empty at the end.</returns>
-    public async Task<string> ReadPageAsync(string keys, Func<long, string, string, int, Task<string[]>> read)
+    public async Task<string> ReadPageAsync(
+        string table,
+        string keys,
+        Func<IObjectClient, long, string, string, int, Task<string[]>> read
+    )
     {
-        int left = _size;
-        foreach (
-            (long pool, string inside) in _places
+        (PoolInfo Pool, string Inside)[] places =
+        [
+            .. _places
+                .Where(place => IsCurrent(place.Pool) || string.CompareOrdinal(HeadOf(place.Pool), _after) >= 0)
                 .OrderBy(place => place.Pool)
                 .ThenBy(place => place.Namespace, StringComparer.Ordinal)
-        )
+                .Select(place => (Map.FindPool(place.Pool)!, place.Namespace)),
+        ];
+        using var round = new PoolRound(Store);
+        round.Probe(
+            places.Select(place => place.Pool).DistinctBy(pool => pool.Id).Skip(1),
+            OperatorObjects.NameIn(Map, table)
+        );
+        IObjectClient client = IsOfOnePool ? Store.Client : round.Store.Client;
+        int left = _size;
+        foreach ((PoolInfo pool, string inside) in places)
         {
-            string head = string.Create(CultureInfo.InvariantCulture, $"{pool:x16}/");
-            bool isCurrent = _after.StartsWith(head, StringComparison.Ordinal);
-            if (!isCurrent && string.CompareOrdinal(head, _after) < 0)
-            {
-                continue;
-            }
-
-            string[] found = await read(pool, keys + inside, isCurrent ? _after[head.Length..] : "", left);
+            string after = IsCurrent(pool.Id) ? _after[HeadOf(pool.Id).Length..] : "";
+            string[] found = await round.TryAsync<string[]>(pool, async () =>
+                await read(client, pool.Id, keys + inside, after, left)
+            ) ?? [];
+            Unread = round.Unread;
             if ((left -= found.Length) == 0)
             {
-                return Pages.TokenOf(head + found[^1]);
+                return Pages.TokenOf(HeadOf(pool.Id) + found[^1]);
             }
         }
 
-        return "";
+        // An empty list would look like an answer.
+        return _after.Length == 0 && Unread.Count > 0 && places.All(place => Unread.Contains(place.Pool.Name))
+            ? throw new SilentPoolException(Unread[0])
+            : "";
     }
+
+    private static string HeadOf(long pool) => string.Create(CultureInfo.InvariantCulture, $"{pool:x16}/");
+
+    private bool IsCurrent(long pool) => _after.StartsWith(HeadOf(pool), StringComparison.Ordinal);
 }

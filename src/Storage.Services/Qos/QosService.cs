@@ -26,7 +26,7 @@ public sealed class QosService(ServiceContext context)
         {
             qos.Activity.Add(
                 await VolumeTrafficReader.ReadAsync(
-                    context,
+                    context.Store,
                     name.Pool,
                     activity => volume.Openers.Contains(activity.Session),
                     cancellation

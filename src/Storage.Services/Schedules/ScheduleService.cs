@@ -38,6 +38,7 @@ public sealed class ScheduleService(ClusterServices services)
         SetRules(record, request);
         await CheckZoneAsync(record.Schedule, request, caller, cancellation);
         record.Schedule.Submitter = Submitters.NameOf(Context, caller);
+        record.ByOperator = Submitters.IsOperator(Context.Client.Map!, record.Schedule.Submitter);
         if (request.Target.Length > 0)
         {
             CreateBackupRequest backup = ScheduledBackups.RequestOf(record, subject);
@@ -46,15 +47,28 @@ public sealed class ScheduleService(ClusterServices services)
 
         PoolInfo pool = await Context.Store.Directory.FindPoolAsync(name, cancellation);
         var table = new ScheduleTable(Context.Client, pool.Id);
+        var covers = new CoverTable(Context.Store, pool.Id);
         string key = StoredSchedule.KeyOf(name);
+        if (request is { Replace: true, Target.Length: > 0 })
+        {
+            record.Tag = await covers.FindFormerTagAsync(key, record, cancellation) ?? record.Tag;
+        }
+
         while (true)
         {
+            // An operator must not be told that their schedule exists, while a tenant can remove it.
             StoredSchedule? there = await table.ReadAsync(key, cancellation);
-            if (there is not null && HaveSameSettings(there.Record, record) && !request.Replace)
+            if (
+                there is not null
+                && HaveSameSettings(there.Record, record)
+                && !request.Replace
+                && (there.IsOperators(Context.Client.Map!) || !record.ByOperator)
+            )
             {
                 return Describe(there, pool);
             }
 
+            await RequireOwnerAsync(there, pool, caller, cancellation);
             StoredSchedule wanted = StoredSchedule.Of(key, record);
             if (there is null)
             {
@@ -66,12 +80,14 @@ public sealed class ScheduleService(ClusterServices services)
                     ? wanted.With(next => Inherit(next, there))
                     : throw new ServiceException(
                         ErrorCode.Exists,
-                        $"schedule {name} exists with other settings: --replace changes it"
+                        $"schedule {name} exists with other settings or another owner: --replace changes it"
                     );
             }
 
-            if (await table.TryReplaceAsync(there, wanted, cancellation))
+            bool endsWork = there is not null && !HaveSameWork(there.Record, record);
+            if (await table.TryReplaceAsync(there, wanted, cancellation, endsWork))
             {
+                await covers.RememberAsync(wanted, subject, cancellation);
                 return Describe(wanted, pool);
             }
 
@@ -108,20 +124,22 @@ public sealed class ScheduleService(ClusterServices services)
         );
         var reply = new ListSchedulesReply();
         reply.NextPageToken = await listing.ReadPageAsync(
+            OperatorObjects.Schedules,
             ScheduleTable.ScheduleKeys,
-            async (pool, prefix, after, most) =>
+            async (client, pool, prefix, after, most) =>
             {
-                var table = new ScheduleTable(Context.Client, pool);
+                var table = new ScheduleTable(client, pool);
                 List<StoredSchedule> found = await table.ListAsync(prefix, after, most, cancellation);
                 reply.Schedules.AddRange(found.Select(schedule => Describe(schedule, listing.Map.FindPool(pool)!)));
                 return [.. found.Select(schedule => ScheduleTable.ScheduleKeys + schedule.Key)];
             }
         );
+        caller.Report(listing.Unread, reply.UnreadPools);
         return reply;
     }
 
-    /// <summary>Removes a schedule; a run that has begun may still end. The caller needs to write its namespace.
-    /// </summary>
+    /// <summary>Removes a schedule; a run that has begun may still end. The caller needs to write its namespace,
+    /// and to be an operator if one has created it.</summary>
     /// <exception cref="ServiceException">It has to exist, and does not.</exception>
     public async Task<RemoveScheduleReply> RemoveAsync(
         RemoveScheduleRequest request,
@@ -137,10 +155,9 @@ public sealed class ScheduleService(ClusterServices services)
                 Access.All,
                 cancellation
             );
-            if (
-                there is null
-                || await new ScheduleTable(Context.Client, pool.Id).TryReplaceAsync(there, null, cancellation)
-            )
+            await RequireOwnerAsync(there, pool, caller, cancellation);
+            var table = new ScheduleTable(Context.Client, pool.Id);
+            if (there is null || await table.TryReplaceAsync(there, null, cancellation, isMeantToEnd: true))
             {
                 return there is null && mustExist ? throw Missing(request.Schedule) : new RemoveScheduleReply();
             }
@@ -168,6 +185,8 @@ public sealed class ScheduleService(ClusterServices services)
         next.Owner = before.Owner;
         if (!HaveSameWork(next, before))
         {
+            // Rules remove backups by the volume's name, so they go on to remove those from before a restore.
+            next.Tag = next.Schedule.HasTarget && before.Schedule.HasTarget ? before.Tag : next.Tag;
             return;
         }
 
@@ -184,6 +203,16 @@ public sealed class ScheduleService(ClusterServices services)
             (next.Due, next.ActAt, next.Lead, next.Job) = (before.Due, before.Due, before.Lead, before.Job);
         }
     }
+
+    private ValueTask RequireOwnerAsync(
+        StoredSchedule? there,
+        PoolInfo pool,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        there?.IsOperators(Context.Client.Map!) is true
+            ? Context.Rights.RequireOperatorForAsync(caller, $"schedule {there.NameIn(pool.Name)}", cancellation)
+            : default;
 
     private Schedule Describe(StoredSchedule schedule, PoolInfo pool) =>
         schedule.Describe(pool.Name, Context.Time.GetUtcNow(), Context.Schedules.Grace);

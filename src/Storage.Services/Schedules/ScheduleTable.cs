@@ -15,6 +15,7 @@ namespace Storage.Services;
 /// missed/TIME/NAMESPACE/NAME     from when health reports a run that fails
 /// latest/TIME/NAMESPACE/NAME     about when it was written, counted backwards; shows the work of wrong clocks
 /// count/NAMESPACE                the number of its schedules
+/// covered/…                      see CoverTable
 /// </code>
 /// </summary>
 internal sealed class ScheduleTable(IObjectClient client, long pool)
@@ -71,11 +72,16 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
         CountOf(await _records.ReadAsync(CountKeys + tenant, cancellation));
 
     /// <summary>Adds a schedule (nothing before), changes it, or removes it (nothing after).</summary>
+    /// <param name="before">The schedule as it was read.</param>
+    /// <param name="after">What it becomes.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <param name="isMeantToEnd">Its owner wants its protection to end, so health is not to miss it.</param>
     /// <returns>False if somebody else has changed the record, or added or removed one, meanwhile.</returns>
     public async ValueTask<bool> TryReplaceAsync(
         StoredSchedule? before,
         StoredSchedule? after,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        bool isMeantToEnd = false
     )
     {
         StoredSchedule either = (before ?? after)!;
@@ -87,6 +93,11 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
             changes
                 .Expect(CountKeys + either.Tenant, count)
                 .Set(CountKeys + either.Tenant, next.ToString(CultureInfo.InvariantCulture));
+        }
+
+        if (isMeantToEnd && before is not null)
+        {
+            changes.RemoveAll(CoverTable.KeysOf(before));
         }
 
         foreach (string key in TimeKeysOf(before))

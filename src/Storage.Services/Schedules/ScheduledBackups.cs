@@ -7,6 +7,9 @@ namespace Storage.Services;
 /// <summary>Starts the backup job of one due time, and finds out how it has ended.</summary>
 internal static class ScheduledBackups
 {
+    /// <summary>How the series of all schedules begin.</summary>
+    public const string SeriesPrefix = "schedule-";
+
     /// <summary>What a schedule asks for, under the present name of its volume or group.</summary>
     public static CreateBackupRequest RequestOf(ScheduleRecord record, VolumeName subject)
     {
@@ -14,7 +17,7 @@ internal static class ScheduledBackups
         {
             Target = record.Schedule.Target,
             Keep = record.Schedule.Keep,
-            Series = $"schedule-{record.Tag}",
+            Series = SeriesPrefix + record.Tag,
         };
         if (record.Volume is null)
         {

@@ -25,37 +25,56 @@ internal sealed class ScheduledSnapshots(ServiceContext context, string name, Sc
         VolumeStore store = context.Store;
         if (volume.Snapshots.Find(Wanted) is not { State: SnapshotState.Ready })
         {
+            if (VolumeGuards.IsAtSnapshotLimit(volume))
+            {
+                await PruneAsync(SnapshotsOf(volume), RemoveAsync);
+            }
+
             await store.Snapshots.CreateSnapshotAsync(volume.Name with { Snapshot = Wanted }, volume.Id, cancellation);
         }
 
-        VolumeInfo after = await store.Headers.RereadAsync(volume, cancellation);
-        await PruneAsync(
-            after.Snapshots.Visible.Select(snapshot => (snapshot.Name, snapshot.State == SnapshotState.Ready)),
-            async old =>
-                await store.Snapshots.RemoveSnapshotAsync(
-                    await store.Headers.RereadAsync(volume, cancellation),
-                    old,
-                    cancellation
-                )
-        );
+        record.Schedule.LastSnapshot = Wanted;
+        await PruneAsync(SnapshotsOf(await store.Headers.RereadAsync(volume, cancellation)), RemoveAsync);
+
+        async Task RemoveAsync(string old) =>
+            await store.Snapshots.RemoveSnapshotAsync(
+                await store.Headers.RereadAsync(volume, cancellation),
+                old,
+                cancellation
+            );
+        static IEnumerable<(string, bool)> SnapshotsOf(VolumeInfo info) =>
+            info.Snapshots.Visible.Select(snapshot => (snapshot.Name, snapshot.State == SnapshotState.Ready));
     }
 
     /// <summary>Acts for a group, with a caller's rights.</summary>
     public async Task RunAsync(VolumeName group, Caller caller, CancellationToken cancellation)
     {
         var groups = new GroupService(context);
+        VolumeGroup before = await context.Store.Groups.GetGroupAsync(group, cancellation);
+        if ((await context.Store.Groups.ReadGroupAsync(before, cancellation)).Any(VolumeGuards.IsAtSnapshotLimit))
+        {
+            await PruneAsync(SnapshotsOf(before), RemoveAsync);
+        }
+
         await groups.CreateSnapshotAsync(new() { Snapshot = $"{group}@{Wanted}" }, caller, cancellation);
-        VolumeGroup after = await context.Store.Groups.GetGroupAsync(group, cancellation);
-        await PruneAsync(after.Snapshots.Select(snapshot => (snapshot.Name, snapshot.IsWhole)), old =>
-            groups.RemoveSnapshotAsync(new() { Snapshot = $"{group}@{old}" }, caller, cancellation)
-        );
+        record.Schedule.LastSnapshot = Wanted;
+        await PruneAsync(SnapshotsOf(await context.Store.Groups.GetGroupAsync(group, cancellation)), RemoveAsync);
+
+        Task RemoveAsync(string old) =>
+            groups.RemoveSnapshotAsync(new() { Snapshot = $"{group}@{old}" }, caller, cancellation);
+        static IEnumerable<(string, bool)> SnapshotsOf(VolumeGroup of) =>
+            of.Snapshots.Select(snapshot => (snapshot.Name, snapshot.IsWhole));
     }
 
-    // An unfinished snapshot of an earlier run takes the place of no whole one.
+    // An unfinished snapshot of an earlier run takes the place of no whole one. This run's snapshot counts even if it
+    // is yet to be taken, so that making room for it removes only what would go afterwards anyway.
     private async Task PruneAsync(IEnumerable<(string Name, bool IsWhole)> snapshots, Func<string, Task> remove)
     {
-        record.Schedule.LastSnapshot = Wanted;
-        (string Name, bool IsWhole)[] own = [.. snapshots.Where(snapshot => TimeOf(snapshot.Name) <= Due)];
+        (string Name, bool IsWhole)[] own =
+        [
+            .. snapshots.Where(snapshot => TimeOf(snapshot.Name) <= Due && snapshot.Name != Wanted),
+            (Wanted, true),
+        ];
         IReadOnlyList<string> expired = BackupMessages
             .RulesOf(record.Schedule.Keep)
             .FindExpired([.. own.Where(one => one.IsWhole).Select(one => one.Name)], one => TimeOf(one)!.Value);

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Contracts.Records;
 
@@ -46,6 +47,10 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
 
         return new StoredSchedule(key, new ScheduleRecord { Schedule = new Schedule() }, bytes);
     }
+
+    /// <summary>Whether tenants may neither remove nor replace it.</summary>
+    public bool IsOperators(ClusterMap map) =>
+        Record.ByOperator || Submitters.IsOperator(map, Record.Schedule.Submitter);
 
     public VolumeName NameIn(string pool) => new(pool, Key.TrimStart('/'));
 

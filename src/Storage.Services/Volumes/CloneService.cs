@@ -12,7 +12,7 @@ public sealed class CloneService(ServiceContext context)
 {
     /// <summary>The note by which a volume's owner lets its readers clone it. Its value is the number of clones up to
     /// which they may.</summary>
-    private const string ReadersNote = "readers_may_clone";
+    internal const string ReadersNote = "readers_may_clone";
 
     private const int MostForReaders = 10_000;
 

@@ -13,6 +13,7 @@ internal sealed class VolumePageReader
     private readonly ReadableVolumes _readable;
     private readonly ListVolumesRequest _request;
     private readonly VolumeList _page = new();
+    private readonly List<VolumeInfo> _headers = [];
 
     // Many clones have the same parent.
     private readonly Dictionary<
@@ -47,7 +48,14 @@ internal sealed class VolumePageReader
             prefixes = [inside is null ? beginning! : $"{inside}/{beginning}"];
         }
 
-        return await new VolumePageReader(context.Store, readable, request).FillAsync(pool, prefixes, cancellation);
+        var reader = new VolumePageReader(context.Store, readable, request);
+        VolumeList page = await reader.FillAsync(pool, prefixes, cancellation);
+        if (request.FindProtection)
+        {
+            await new ProtectionService(context).DescribeAsync(page, reader._headers, caller, cancellation);
+        }
+
+        return page;
     }
 
     private async Task<VolumeList> FillAsync(string pool, List<string> prefixes, CancellationToken cancellation)
@@ -113,6 +121,7 @@ internal sealed class VolumePageReader
         }
 
         _page.Volumes.Add(volume);
+        _headers.Add(info);
         return volume.CalculateSize();
     }
 

@@ -7,7 +7,12 @@ namespace Storage.Services;
 /// <summary>The result of a search for volumes.</summary>
 /// <param name="Count">How many volumes match.</param>
 /// <param name="Volumes">The part of them that was asked for.</param>
-public sealed record VolumeMatches(int Count, IReadOnlyList<Contracts.Volume> Volumes);
+/// <param name="UnreadPools">The pools that do not answer, and whose volumes are missing.</param>
+public sealed record VolumeMatches(
+    int Count,
+    IReadOnlyList<Contracts.Volume> Volumes,
+    IReadOnlyList<string> UnreadPools
+);
 
 /// <summary>Searches all pools for volumes by a part of their names. It reads all names, and only the headers of the
 /// volumes that it returns.</summary>
@@ -32,25 +37,30 @@ public sealed class VolumeSearch(ServiceContext context)
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
         int size = Pages.SizeOf(most);
-        List<VolumeName> names = [];
-        foreach (PoolInfo pool in context.Client.Map!.Pools.Where(VolumeName.MayHoldVolumes))
-        {
-            names.AddRange(await context.Store.ListAsync(pool.Name, cancellation));
-        }
-
+        ClusterMap map = context.Client.Map!;
+        using var round = new PoolRound(context.Store);
+        List<IReadOnlyList<VolumeName>> listed = await round.EachAsync<IReadOnlyList<VolumeName>>(
+            map.Pools.Where(VolumeName.MayHoldVolumes),
+            async pool => await round.Store.ListAsync(pool.Name, cancellation)
+        );
+        List<VolumeName> names = [.. listed.SelectMany(some => some)];
         names.RemoveAll(name => !name.ToString().Contains(text, StringComparison.OrdinalIgnoreCase));
         IEnumerable<VolumeName> shown = (order?.Invoke(names) ?? names).Skip(first).Take(size);
         List<Contracts.Volume?> volumes = await VolumeListing.EachAsync(shown, name =>
-            DescribeAsync(name, cancellation)
+            round.TryAsync(map.FindPool(name.Pool)!, () => DescribeAsync(round.Store, name, cancellation))
         );
-        return new VolumeMatches(names.Count, [.. volumes.OfType<Contracts.Volume>()]);
+        return new VolumeMatches(names.Count, [.. volumes.OfType<Contracts.Volume>()], round.Unread);
     }
 
-    private async Task<Contracts.Volume?> DescribeAsync(VolumeName name, CancellationToken cancellation)
+    private static async Task<Contracts.Volume?> DescribeAsync(
+        VolumeStore store,
+        VolumeName name,
+        CancellationToken cancellation
+    )
     {
         try
         {
-            return VolumeMessages.Describe(await context.Store.GetAsync(name, cancellation));
+            return VolumeMessages.Describe(await store.GetAsync(name, cancellation));
         }
         catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
         {

@@ -1,3 +1,4 @@
+using Storage.Block;
 using Storage.Contracts;
 using Storage.Volumes;
 
@@ -12,7 +13,7 @@ internal static class VolumeTrafficReader
     /// <summary>Lists what happens at the moment, the busiest volume first. If there are reports, it reads them twice,
     /// because a dead gateway's last report stays and can be told only by not changing.</summary>
     public static async Task<List<VolumeTraffic>> ReadAsync(
-        ServiceContext context,
+        VolumeStore store,
         string pool,
         Func<VolumeActivity, bool> isWanted,
         CancellationToken cancellation
@@ -24,7 +25,7 @@ internal static class VolumeTrafficReader
             return [];
         }
 
-        await Task.Delay(s_interval, context.Time, cancellation);
+        await Task.Delay(s_interval, store.Time, cancellation);
         return
         [
             .. (await ListAsync())
@@ -34,7 +35,7 @@ internal static class VolumeTrafficReader
         ];
 
         async Task<IEnumerable<VolumeActivity>> ListAsync() =>
-            (await context.Store.Settings.ListActivityAsync(pool, cancellation)).Where(isWanted);
+            (await store.Settings.ListActivityAsync(pool, cancellation)).Where(isWanted);
     }
 
     private static VolumeTraffic Describe(VolumeActivity entry)

@@ -85,11 +85,23 @@ public sealed class VolumeUsageService(ServiceContext context)
         ReadableVolumes readable = await ReadableVolumes.RequireAnyAsync(context, caller, pool, cancellation);
         return new VolumeTrafficList
         {
-            Volumes = { await VolumeTrafficReader.ReadAsync(context, pool, IsReadable, cancellation) },
+            Volumes = { await VolumeTrafficReader.ReadAsync(context.Store, pool, IsReadable, cancellation) },
         };
 
         bool IsReadable(VolumeActivity entry) =>
             readable.Contains(pool, entry.Volume.Split('/') is [_, string inside, _] ? inside : null);
+    }
+
+    /// <summary>The traffic in all pools that answer. Only operators may call it.</summary>
+    public async Task<List<VolumeTraffic>> ListAllTrafficAsync(Caller caller, CancellationToken cancellation)
+    {
+        await context.Rights.RequireOperatorAsync(caller, cancellation);
+        using var round = new PoolRound(context.Store);
+        List<IEnumerable<VolumeTraffic>> pools = await round.EachAsync<IEnumerable<VolumeTraffic>>(
+            context.Client.Map!.Pools.Where(VolumeName.MayHoldVolumes),
+            async pool => await VolumeTrafficReader.ReadAsync(round.Store, pool.Name, static _ => true, cancellation)
+        );
+        return [.. pools.SelectMany(pool => pool)];
     }
 
     private static VolumeSpace Describe(VolumeUsage usage)

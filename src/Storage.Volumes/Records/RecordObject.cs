@@ -135,6 +135,10 @@ public sealed class RecordChanges
     /// <summary>Removes a key, if it is there.</summary>
     public RecordChanges Remove(string key) => Add(OperationCode.RemoveOmap, key, null);
 
+    /// <summary>Removes all keys with a prefix.</summary>
+    public RecordChanges RemoveAll(string prefix) =>
+        Add(OperationCode.RemoveOmapRange, prefix, [.. Encoding.UTF8.GetBytes(prefix), byte.MaxValue]);
+
     private RecordChanges Add(OperationCode code, string key, byte[]? value)
     {
         Operation.Add(code, key: Encoding.UTF8.GetBytes(key), value: value);

@@ -22,6 +22,7 @@ public sealed class ObjectMaps(VolumeStore store)
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         var done = new List<VolumeName>();
         var round = new VolumeRound(failed);
+        using var pools = new PoolRound(store, PoolRound.ChorePatience);
         foreach (PoolInfo pool in map.Pools.Where(VolumeName.MayHoldVolumes))
         {
             await round.TryAsync($"the volumes of pool {pool.Name} were not listed", () => CompletePoolAsync(pool));
@@ -32,7 +33,7 @@ public sealed class ObjectMaps(VolumeStore store)
 
         async ValueTask CompletePoolAsync(PoolInfo pool)
         {
-            IReadOnlyList<ListedVolume> volumes = await store.Listing.ReadAsync(pool.Name, "", cancellation);
+            IReadOnlyList<ListedVolume> volumes = await pools.Store.Listing.ReadAsync(pool.Name, "", cancellation);
             foreach ((VolumeName name, _, _) in volumes.Where(volume => volume.Info?.Map != ObjectMapState.Whole))
             {
                 await round.TryAsync($"volume {name} has no object map yet", () => CompleteOneAsync(name));
@@ -43,7 +44,7 @@ public sealed class ObjectMaps(VolumeStore store)
             )
             {
                 await round.TryAsync($"the object map of volume {info.Name} is too large for its pool", () =>
-                    RemoveOversizeMapAsync(info, cancellation)
+                    pools.Store.Maps.RemoveOversizeMapAsync(info, cancellation)
                 );
             }
         }
@@ -52,7 +53,7 @@ public sealed class ObjectMaps(VolumeStore store)
         {
             try
             {
-                if (await CompleteMapAsync(name, cancellation))
+                if (await pools.Store.Maps.CompleteMapAsync(name, cancellation))
                 {
                     done.Add(name);
                 }

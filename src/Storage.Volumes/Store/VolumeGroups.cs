@@ -157,30 +157,53 @@ public sealed class VolumeGroups(VolumeStore store)
 
     /// <summary>Lets every group that has a moved volume know its new place. A volume does not know its groups, so the
     /// groups of all pools are read.</summary>
-    internal async ValueTask ReplaceMemberAsync(VolumePlace from, VolumePlace to, CancellationToken cancellation)
+    /// <param name="from">Its old place.</param>
+    /// <param name="to">Its new place.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <param name="inAllPools">Waits for the pools that do not answer.</param>
+    internal async ValueTask ReplaceMemberAsync(
+        VolumePlace from,
+        VolumePlace to,
+        CancellationToken cancellation,
+        bool inAllPools = true
+    )
     {
         VolumeGroupMember old = new(from.PoolId, from.Id),
             moved = new(to.PoolId, to.Id);
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
+        using var round = new PoolRound(store);
+        VolumeGroups groups = inAllPools ? this : round.Store.Groups;
         foreach (
             PoolInfo pool in map.Pools.Where(one =>
                 VolumeName.MayHoldVolumes(one) || one is { Application: "", TierOf: 0 }
             )
         )
         {
-            IReadOnlyList<VolumeGroup> groups;
+            await round.TryAsync(pool, () => ReplaceInAsync(pool));
+        }
+
+        if (inAllPools)
+        {
+            // This store may itself be that of a round, as during a purge.
+            round.ThrowIfUnread($"a group with volume {from.Id}");
+        }
+
+        async Task<PoolInfo?> ReplaceInAsync(PoolInfo pool)
+        {
+            IReadOnlyList<VolumeGroup> all;
             try
             {
-                groups = await ListAllAsync(pool.Name, cancellation);
+                all = await groups.ListAllAsync(pool.Name, cancellation);
             }
-            catch (ObjectOperationException e) when (e.Result is ResultCode.NotPermitted or ResultCode.NoSuchPool)
+            catch (ObjectOperationException e) when (e.Result is ResultCode.NotPermitted)
             {
-                continue; // an identity that is limited to some pools keeps its groups in those
+                return null; // an identity that is limited to some pools keeps its groups in those
             }
 
-            foreach (VolumeGroup group in groups.Where(group => group.Members.Contains(old)))
+            foreach (VolumeGroup group in all.Where(group => group.Members.Contains(old)))
             {
-                await ChangeGroupAsync(
+                await groups
+                    .ChangeGroupAsync(
                         group.Name,
                         now =>
                             now with
@@ -191,6 +214,8 @@ public sealed class VolumeGroups(VolumeStore store)
                     )
                     .OrNullAsync();
             }
+
+            return pool;
         }
     }
 

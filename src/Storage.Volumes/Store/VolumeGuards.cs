@@ -116,7 +116,7 @@ public sealed class VolumeGuards(VolumeStore store)
 
     internal static void RefuseTooManySnapshots(VolumeInfo info)
     {
-        if (info.Snapshots.All.Count >= VolumeSnapshots.Most)
+        if (IsAtSnapshotLimit(info))
         {
             throw new VolumeException(
                 VolumeProblem.Invalid,
@@ -125,6 +125,9 @@ public sealed class VolumeGuards(VolumeStore store)
             );
         }
     }
+
+    /// <summary>Whether a volume can take no further snapshot.</summary>
+    public static bool IsAtSnapshotLimit(VolumeInfo info) => info.Snapshots.All.Count >= VolumeSnapshots.Most;
 
     // Such a header could not be read again.
     internal static void RefuseSizeBelowKeys(VolumeInfo info)

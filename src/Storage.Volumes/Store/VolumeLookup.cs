@@ -24,6 +24,7 @@ public sealed class VolumeLookup(VolumeStore store)
     /// <summary>Finds a volume by its <see cref="VolumeInfo.Uuid"/>.</summary>
     /// <returns>Null if there is no such volume.</returns>
     /// <exception cref="VolumeException">Several volumes claim it.</exception>
+    /// <exception cref="SilentPoolException">It may have moved to a pool that does not answer.</exception>
     public async ValueTask<FoundVolume?> FindAsync(Guid uuid, CancellationToken cancellation) =>
         VolumeUuid.OriginOf(uuid) is { } origin
         && await FindAsync(origin, cancellation) is { } found
@@ -47,11 +48,17 @@ public sealed class VolumeLookup(VolumeStore store)
         }
 
         ClusterMap map = await store.Client.ConfirmMapAsync(cancellation);
-        List<FoundVolume?> answers = await VolumeListing.EachAsync(
+        using var round = new PoolRound(store);
+        List<FoundVolume> answers = await round.EachAsync(
             map.VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool)),
-            pool => FindArrivedAsync(pool, place, cancellation)
+            pool => round.Store.Lookup.FindArrivedAsync(pool, place, cancellation)
         );
-        FoundVolume[] found = [.. answers.OfType<FoundVolume>().DistinctBy(volume => volume.Info.Place)];
+        FoundVolume[] found = [.. answers.DistinctBy(volume => volume.Info.Place)];
+        if (found.Length == 0)
+        {
+            round.ThrowIfUnread($"a volume that had the id {place.Id}");
+        }
+
         return found.Length <= 1
             ? found.FirstOrDefault()
             : throw new VolumeException(

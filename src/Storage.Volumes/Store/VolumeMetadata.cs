@@ -131,6 +131,44 @@ public sealed class VolumeMetadata(VolumeStore store)
         ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"note something about volume {name}");
     }
 
+    /// <summary>Reads the notes that <see cref="ReplaceAllAsync"/> takes. A changed program may have written more or
+    /// longer ones, which must not keep its volume from being backed up.</summary>
+    public async ValueTask<Dictionary<string, string>> ReadValidAsync(
+        VolumeInfo volume,
+        CancellationToken cancellation
+    ) =>
+        (await ReadPageAsync(volume, "", MostNotes, cancellation))
+            .Notes.Where(note =>
+                Encoding.UTF8.GetByteCount(note.Key) is > 0 and <= LongestMetadataKey
+                && Encoding.UTF8.GetByteCount(note.Value) <= LongestMetadataValue
+            )
+            .DistinctBy(note => note.Key)
+            .ToDictionary();
+
+    /// <summary>Gives a volume that is being made these notes and no others. It may be repeated.</summary>
+    /// <exception cref="VolumeException">A key or value is too long.</exception>
+    public async ValueTask ReplaceAllAsync(
+        VolumeInfo volume,
+        IReadOnlyDictionary<string, string> notes,
+        CancellationToken cancellation
+    )
+    {
+        foreach ((int index, var some) in notes.Chunk(MostChangedAtOnce).DefaultIfEmpty([]).Index())
+        {
+            Check(some);
+            var changes = new RecordChanges();
+            changes.Operation.Add(OperationCode.AssertExists);
+            AddTo((index == 0 ? changes.RemoveAll(MetadataKeys) : changes).Operation, some.ToDictionary());
+            ResultCode result = await store.Client.TryRunAsync(
+                volume.PoolId,
+                volume.HeaderObject,
+                changes.Operation,
+                cancellation
+            );
+            ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"note something about volume {volume.Name}");
+        }
+    }
+
     /// <summary>Checks notes that are to be written in one step.</summary>
     /// <exception cref="VolumeException">There are more than 128, or a key or value is too long.</exception>
     public static void Check(IReadOnlyCollection<KeyValuePair<string, string>> notes)

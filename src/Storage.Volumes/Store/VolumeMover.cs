@@ -55,7 +55,8 @@ public sealed class VolumeMover(VolumeStore store)
             source = await SwitchAsync(source, target, cancellation);
         }
 
-        await store.Groups.ReplaceMemberAsync(source.Place, source.MovedTo!, cancellation);
+        // A group in a pool that does not answer finds the volume by its old place, until that is removed.
+        await store.Groups.ReplaceMemberAsync(source.Place, source.MovedTo!, cancellation, inAllPools: false);
         VolumeName moved = await store.Moved.FindNameAsync(source, source.MovedTo!, cancellation);
         await store.Targets.ForgetAsync(source, cancellation);
         await store.Creation.RemoveAbandonedAsync(source.MovedTo!.PoolId, moved, cancellation);
@@ -335,7 +336,7 @@ public sealed class VolumeMover(VolumeStore store)
         );
     }
 
-    // Limits, the cache, reservations, and what users have noted.
+    // Limits, the cache, reservations, the marks of backups, and what users have noted.
     private async ValueTask CopyNotesAsync(VolumeInfo from, VolumeInfo to, ulong owner, CancellationToken cancellation)
     {
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
@@ -344,12 +345,8 @@ public sealed class VolumeMover(VolumeStore store)
         VolumeHeaders.Put(operation, ReservationRecord.Attribute, from.PackedReservations.ToArray());
         VolumeHeaders.Put(operation, VolumeInfo.MovedFromAttribute, Encoding.UTF8.GetBytes(from.Place.ToString()));
         foreach (
-            (string key, byte[] value) in await store.Client.ReadOmapAsync(
-                from.PoolId,
-                from.HeaderObject,
-                $"read the notes about volume {from.Name}",
-                cancellation,
-                VolumeMetadata.MetadataKeys
+            (string key, byte[] value) in (await ReadAsync(VolumeMetadata.MetadataKeys)).Concat(
+                await ReadAsync(BackupMark.Keys)
             )
         )
         {
@@ -363,6 +360,15 @@ public sealed class VolumeMover(VolumeStore store)
         }
 
         await SendAsync();
+
+        ValueTask<List<KeyValuePair<string, byte[]>>> ReadAsync(string keys) =>
+            store.Client.ReadOmapAsync(
+                from.PoolId,
+                from.HeaderObject,
+                $"read the notes about volume {from.Name}",
+                cancellation,
+                keys
+            );
 
         async ValueTask SendAsync()
         {

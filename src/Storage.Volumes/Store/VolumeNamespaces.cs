@@ -117,6 +117,21 @@ public sealed class VolumeNamespaces(VolumeStore store)
         );
     }
 
+    /// <summary>Whether a failure is a namespace's refusal of more volumes or bytes.</summary>
+    public static bool IsOverQuota(Exception failure) => failure is VolumeException { IsOverQuota: true };
+
+    /// <summary>Refuses a new volume for which its namespace has no room at present. It reserves nothing.</summary>
+    /// <param name="name">The volume.</param>
+    /// <param name="size">Bytes that its clients could use.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="VolumeException">There is no such namespace, or it is full.</exception>
+    public ValueTask ExpectRoomAsync(VolumeName name, long size, CancellationToken cancellation) =>
+        AddToNamespaceAsync(
+            new ObjectOperation(),
+            new VolumeInfo(name, "", 0, size, VolumeInfo.DefaultObjectOrder, 0, false),
+            cancellation
+        );
+
     /// <summary>Adds to a step that brings a volume into a namespace what keeps the namespace's limits.</summary>
     /// <param name="operation">The step on the pool's directory. Its guard fails if somebody else changed the namespace
     /// meanwhile.</param>
@@ -147,7 +162,10 @@ public sealed class VolumeNamespaces(VolumeStore store)
                 throw new VolumeException(
                     VolumeProblem.Full,
                     $"namespace {before} may have {before.MostVolumes} volumes, and has them"
-                );
+                )
+                {
+                    IsOverQuota = true,
+                };
             }
 
             if (volume.UsableSize > before.MostBytes - bytes)
@@ -156,7 +174,10 @@ public sealed class VolumeNamespaces(VolumeStore store)
                     VolumeProblem.Full,
                     $"namespace {before} may have {before.MostBytes} bytes: {bytes} are in use, and volume "
                         + $"{volume.Name} would have {volume.UsableSize}"
-                );
+                )
+                {
+                    IsOverQuota = true,
+                };
             }
 
             // Nothing is purged early to make room, and no removal is refused: what is new has to wait.

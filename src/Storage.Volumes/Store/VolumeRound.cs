@@ -13,7 +13,7 @@ internal sealed class VolumeRound(Action<string>? failed)
 
     /// <summary>Whether a failure concerns one volume or pool only.</summary>
     public static bool IsOfOne(Exception failure) =>
-        failure is VolumeException or ObjectOperationException or MalformedDataException;
+        failure is VolumeException or ObjectOperationException or MalformedDataException or SilentPoolException;
 
     /// <summary>Does the work on one volume or pool.</summary>
     /// <param name="what">What it is, for the message: <c>volume vm1</c>.</param>

@@ -213,6 +213,12 @@ public sealed class VolumeStore
     public VolumeLookup Lookup => field ??= new(this);
 
     /// <summary>Draws ids and numbers that tell a volume's namespace.</summary>
+    internal PoolSilences Silences
+    {
+        get => field ??= new(_time);
+        private init;
+    }
+
     internal VolumeTags Tags => field ??= new(this);
 
     /// <summary>What differs if this store's identity has only namespaces.</summary>
@@ -396,6 +402,18 @@ public sealed class VolumeStore
         {
             LockTimes = LockTimes,
             Waiting = waiting,
+            Silences = Silences,
+        };
+
+    /// <summary>The same store, whose operations pass through another client.</summary>
+    internal VolumeStore Through(IObjectClient client) =>
+        new(client, _time, _random, _authority)
+        {
+            LockTimes = LockTimes,
+            Waiting = Waiting,
+            CallGateway = CallGateway,
+            MirrorOwner = MirrorOwner,
+            Silences = Silences,
         };
 
     /// <summary>A number that nobody else draws.</summary>

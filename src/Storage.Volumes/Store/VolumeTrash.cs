@@ -245,6 +245,8 @@ public sealed class VolumeTrash(VolumeStore store)
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         var gone = new List<TrashedVolume>();
         var round = new VolumeRound(failed);
+        using var pools = new PoolRound(store, PoolRound.ChorePatience);
+        VolumeTrash trash = pool is null ? pools.Store.Trash : this;
         foreach (
             string name in pool is null ? map.Pools.Where(VolumeName.MayHoldVolumes).Select(one => one.Name) : [pool]
         )
@@ -257,7 +259,7 @@ public sealed class VolumeTrash(VolumeStore store)
 
         async ValueTask PurgePoolAsync(string name)
         {
-            foreach (TrashedVolume volume in await ListTrashAsync(name, cancellation))
+            foreach (TrashedVolume volume in await trash.ListTrashAsync(name, cancellation))
             {
                 if (volume.Expires <= store.Time.GetUtcNow())
                 {
@@ -270,7 +272,7 @@ public sealed class VolumeTrash(VolumeStore store)
         {
             try
             {
-                await PurgeAsync(volume, progress, cancellation);
+                await trash.PurgeAsync(volume, progress, cancellation);
                 gone.Add(volume);
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)

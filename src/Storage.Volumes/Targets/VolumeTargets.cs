@@ -20,46 +20,57 @@ public sealed class VolumeTargets(VolumeStore store)
     public bool IsReachable =>
         store.Client is not { Identity: { } own, Map: { } map } || own.RightsIn(map) is not { IsOperator: false };
 
-    /// <summary>The tables of all pools; none if the cluster cannot have targets or this identity cannot read them.
-    /// </summary>
-    public async ValueTask<IReadOnlyList<TargetTable>> TablesAsync(CancellationToken cancellation) =>
+    /// <summary>The pools that may have tables; none if the cluster cannot have targets or this identity cannot read
+    /// them.</summary>
+    public async ValueTask<IReadOnlyList<PoolInfo>> PoolsAsync(CancellationToken cancellation) =>
         await store.Client.WaitForMapAsync(Epoch.None, cancellation) is { Level: >= FormatLevel.BlockTargets } map
         && IsReachable
-            ?
-            [
-                .. map
-                    .VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool))
-                    .Select(pool => new TargetTable(store, pool.Id)),
-            ]
+            ? [.. map.VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool))]
             : [];
 
+    /// <summary>The tables of <see cref="PoolsAsync"/>.</summary>
+    public async ValueTask<IReadOnlyList<TargetTable>> TablesAsync(CancellationToken cancellation) =>
+        [.. (await PoolsAsync(cancellation)).Select(TableOf)];
+
+    /// <summary>The table of one of <see cref="PoolsAsync"/>.</summary>
+    public TargetTable TableOf(PoolInfo pool) => new(store, pool.Id);
+
     /// <summary>Finds a target in any pool; null if there is none.</summary>
+    /// <exception cref="SilentPoolException">It may be in a pool that does not answer.</exception>
     public async ValueTask<StoredTarget?> FindAsync(TargetId id, CancellationToken cancellation)
     {
-        // Most volumes are where they were created. Then a pool that does not answer keeps no other's hosts out.
+        // Most volumes are where they were created.
         long? origin = VolumeUuid.OriginOf(id.Volume)?.PoolId;
-        IReadOnlyList<TargetTable> tables = await TablesAsync(cancellation);
-        foreach (TargetTable table in tables.OrderBy(table => table.Pool != origin))
+        using var round = new PoolRound(store);
+        StoredTarget? found = await round.FirstAsync(
+            [.. (await PoolsAsync(cancellation)).OrderBy(pool => pool.Id != origin)],
+            pool => round.Store.Targets.FindInAsync(pool, id, cancellation)
+        );
+
+        // The volume tells which pool counts. So the hosts of a removed target are cut off whichever other is down.
+        return
+            found is null
+            && round.Unread.Count > 0
+            && await store.Lookup.FindAsync(id.Volume, cancellation) is { IsInTrash: false, Info: var volume }
+            ? await ReadAsync(volume, id, cancellation)
+            : found;
+    }
+
+    private async Task<StoredTarget?> FindInAsync(PoolInfo pool, TargetId id, CancellationToken cancellation)
+    {
+        if (
+            await TableOf(pool).ReadAsync(id, cancellation) is not { Hosts.Count: > 0 } record
+            || await store.Lookup.FindAsync(new VolumePlace(pool.Id, record.VolumeId), cancellation)
+                is not { IsInTrash: false, Info: var volume }
+        )
         {
-            if (
-                await table.ReadAsync(id, cancellation) is { Hosts.Count: > 0 } record
-                && await store.Lookup.FindAsync(new VolumePlace(table.Pool, record.VolumeId), cancellation)
-                    is { IsInTrash: false, Info: var volume }
-            )
-            {
-                // The lookup follows a move, and the record in the new pool is the one that counts.
-                TargetRecord? current =
-                    volume.PoolId == table.Pool
-                        ? record
-                        : await new TargetTable(store, volume.PoolId).ReadAsync(id, cancellation);
-                if (Join(id, current, volume) is { } found)
-                {
-                    return found;
-                }
-            }
+            return null;
         }
 
-        return null;
+        // The lookup follows a move, and the record in the new pool is the one that counts.
+        TargetRecord? current =
+            volume.PoolId == pool.Id ? record : await new TargetTable(store, volume.PoolId).ReadAsync(id, cancellation);
+        return Join(id, current, volume);
     }
 
     /// <summary>Finds the volume of a record that was listed; null if the record does not count.</summary>

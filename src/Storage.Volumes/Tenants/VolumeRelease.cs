@@ -69,10 +69,22 @@ internal sealed class VolumeRelease(VolumeStore store)
             VolumeObjects.TryParseId(gone.Id, out ulong id)
             && store.Client.Map!.Tenants.IsReleased(id)
             && store.TenantAuthority is { } authority
-            && await store.Lookup.FindAsync(gone, cancellation) is null
+            && await IsNowhereAsync()
         )
         {
             await authority.ForgetAsync(gone.PoolId, id, cancellation);
+        }
+
+        async Task<bool> IsNowhereAsync()
+        {
+            try
+            {
+                return await store.Lookup.FindAsync(gone, cancellation) is null;
+            }
+            catch (SilentPoolException)
+            {
+                return false; // The volume may live on there, and the removal itself is done.
+            }
         }
     }
 

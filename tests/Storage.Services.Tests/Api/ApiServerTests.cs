@@ -158,6 +158,8 @@ public sealed class ApiServerTests(ApiFixture api) : IClassFixture<ApiFixture>
         Assert.Contains((LogLevel.Information, "API: admin CreateVolume \"logged\": OK"), api.Logged);
         await api.CallAsync("/v1/namespaces/remove", new StringContent("""{"namespace": "gone"}"""));
         Assert.Contains((LogLevel.Information, "API: admin RemoveNamespace \"gone\": OK"), api.Logged);
+        await api.CallAsync("/v1/schedules/remove", new StringContent("""{"schedule": "nightly"}"""));
+        Assert.Contains((LogLevel.Information, "API: admin RemoveSchedule \"nightly\": OK"), api.Logged);
         Assert.Matches("""storage_api_calls_total\{method="CreateVolume",code="OK"\} [1-9]""", page.ToString());
     }
 

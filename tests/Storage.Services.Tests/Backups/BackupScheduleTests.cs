@@ -54,6 +54,51 @@ public sealed class BackupScheduleTests : IDisposable
             Assert.Equal(2, (await ListAsync()).Count);
         });
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    [Trait("Length", "long")]
+    public void AReplacementGoesOnToRemoveTheBackupsFromBeforeARestore(bool hasEnded) =>
+        _backups.Run(async () =>
+        {
+            await _backups.AddTargetAsync();
+            await _world.CreateAsync("disk", 1);
+            await RunOnceAsync("hourly");
+            string before = Assert.Single(await ListAsync());
+            await _world.Volumes.RemoveAsync("disk");
+            if (hasEnded)
+            {
+                await using var gateway = _world.Start(_world.Ahead(TimeSpan.FromHours(2)));
+                await _world.UntilAsync(async () =>
+                    (await _world.Observer.Schedules.ListAsync(new(), Caller.Self, default)).Schedules.Count == 0
+                );
+            }
+
+            await _backups.RestoreAsync(before, "pool/disk");
+            await RunOnceAsync("hourly");
+            Assert.NotEqual(before, Assert.Single(await ListAsync()));
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    [Trait("Length", "long")]
+    public void ABackupAtTheLimitOfSnapshotsGivesUpItsOwnLastOne(bool isGroup) =>
+        _backups.Run(async () =>
+        {
+            await _backups.AddTargetAsync();
+            await _world.CreateAsync("disk", 1);
+            await _world.Store.Groups.CreateGroupAsync(new("pool", "db"), [new("pool", "disk")]);
+            CreateBackupRequest request = isGroup ? new() { Group = "pool/db" } : new() { Volumes = { "pool/disk" } };
+            await _backups.BackUpAsync(request);
+            await _world.FillAsync("disk", 2);
+            await _world.FillUpSnapshotsAsync("disk");
+            await _world.PauseAsync(TimeSpan.FromSeconds(1));
+            await _backups.BackUpAsync(request);
+            await _backups.RestoreAsync("pool/disk", "pool/restored");
+            await _world.ExpectAsync("restored", 2);
+        });
+
     [Fact]
     public void ACancelledBackupIsAMissedRunAndNoSuccess() =>
         _backups.Run(async () =>

@@ -116,6 +116,14 @@ public sealed class CopyJob(ServiceContext context) : JobKind<CopyVolumeRequest,
         }
 
         VolumeInfo source = await FindSourceAsync(state, run, cancellation);
+        if (
+            copy.Maker is not null
+            && await run.Store.Metadata.ReadValidAsync(source, cancellation) is { Count: > 0 } notes
+        )
+        {
+            await run.Store.Metadata.ReplaceAllAsync(copy, InheritedNotes.Of(notes, isOriginal: false), cancellation);
+        }
+
         if (request.Encrypt)
         {
             return VolumeReferences.ResultOf(await EncryptAsync(request, source, copy, run, cancellation));

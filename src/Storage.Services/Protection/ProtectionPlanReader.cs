@@ -1,0 +1,121 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Contracts;
+using Storage.Mirror;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>Reads a <see cref="ProtectionPlan"/> from the pools that answer. That takes one read for each thousand
+/// schedules, covers and mirrors, and one for each group with a schedule. No volume is read.</summary>
+/// <param name="round">Leaves out the pools that do not answer.</param>
+/// <param name="cancellation">Gives up.</param>
+internal sealed class ProtectionPlanReader(PoolRound round, CancellationToken cancellation)
+{
+    private VolumeStore Store => round.Store;
+
+    /// <summary>Reads the plan. The process's identity has to be an operator's.</summary>
+    public async Task<ProtectionPlan> ReadAsync()
+    {
+        ClusterMap map = await Store.Client.WaitForMapAsync(Epoch.None, cancellation);
+        List<Records> pools = await round.EachAsync<Records>(
+            map.VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool) && map.Level >= FormatLevel.OperatorObjects),
+            // The covers come first, so that each one's schedule is seen unless it was removed meanwhile.
+            async pool => new Records(
+                pool,
+                await new CoverTable(Store, pool.Id).ListAsync(cancellation),
+                await new ScheduleTable(Store.Client, pool.Id).ListAsync(
+                    ScheduleTable.ScheduleKeys,
+                    "",
+                    int.MaxValue,
+                    cancellation
+                )
+            )
+        );
+        Func<string, string?> defectOfTarget = pools.Any(pool =>
+            pool.Schedules.Any(one => one.Record.Schedule.HasTarget)
+        )
+            ? await ReadTargetsAsync()
+            : static _ => null;
+        var schedules = new List<PlannedSchedule>();
+        var covers = new List<Cover>();
+        foreach (Records pool in pools)
+        {
+            // Without their schedules, a pool's covers would all look like lapses.
+            if (
+                await round.TryAsync<List<PlannedSchedule>>(pool.Pool, async () =>
+                    await PlanAsync(pool, defectOfTarget)
+                ) is
+                { } planned
+            )
+            {
+                schedules.AddRange(planned);
+                covers.AddRange(pool.Covers);
+            }
+        }
+
+        return new ProtectionPlan(map, schedules, covers, await ReadMirrorsAsync(map));
+    }
+
+    private async Task<List<PlannedSchedule>> PlanAsync(Records pool, Func<string, string?> defectOfTarget) =>
+        await VolumeListing.EachAsync(pool.Schedules.Where(stored => !stored.IsDamaged), async stored =>
+        {
+            Schedule schedule = stored.Record.Schedule;
+            string? defect =
+                schedule.Submitter.Length > 0 && !Store.Client.Map!.Security.Entities.ContainsKey(schedule.Submitter)
+                    ? $"its creator {schedule.Submitter} was withdrawn"
+                : schedule.HasTarget ? defectOfTarget(schedule.Target)
+                : null;
+            if (stored.Record.Volume is { } volume)
+            {
+                return new PlannedSchedule(pool.Pool, stored, [new VolumePlace(volume.PoolId, volume.Id)], defect);
+            }
+
+            try
+            {
+                var name = new VolumeName(pool.Pool.Name, stored.Record.Group);
+                VolumeGroup? group = await Store.Groups.GetGroupAsync(name, cancellation).OrNullAsync();
+                VolumePlace[] members =
+                [
+                    .. group?.Members.Select(one => new VolumePlace(one.PoolId, one.VolumeId)) ?? [],
+                ];
+                return new PlannedSchedule(pool.Pool, stored, members, defect);
+            }
+            catch (Wire.MalformedDataException e)
+            {
+                return new PlannedSchedule(pool.Pool, stored, [], e.Message);
+            }
+        });
+
+    private async Task<Func<string, string?>> ReadTargetsAsync()
+    {
+        (List<BackupTargetTable.Entry> targets, IReadOnlyList<string> unread) = await new BackupTargetTable(
+            Store
+        ).ListAsync(cancellation);
+        Dictionary<string, string?> defects = targets.ToDictionary(target => target.Name, DefectOf);
+        return name => defects.GetValueOrDefault(name, unread.Count > 0 ? null : $"backup target {name} is gone");
+
+        static string? DefectOf(BackupTargetTable.Entry target)
+        {
+            try
+            {
+                return BackupTargetRecord.Decode(target.Name, target.Value).IsReadOnly
+                    ? $"backup target {target.Name} is read-only"
+                    : null;
+            }
+            catch (Wire.MalformedDataException)
+            {
+                return $"backup target {target.Name} is damaged";
+            }
+        }
+    }
+
+    private async Task<List<MirrorRecord>?> ReadMirrorsAsync(ClusterMap map) =>
+        MirrorSite.PoolIn(map) is { } pool
+            ? await round.TryAsync<List<MirrorRecord>>(map.FindPool(pool)!, async () =>
+                [.. (await MirrorSite.MirrorsOf(Store.Client, pool).ListAsync(cancellation)).Values]
+            )
+            : [];
+
+    private sealed record Records(PoolInfo Pool, List<Cover> Covers, List<StoredSchedule> Schedules);
+}
