@@ -102,6 +102,10 @@ public static class FormatLevel
     /// open for restores alone, which older gateways would take for damage.</summary>
     public const byte Protection = SickDisks;
 
+    /// <summary>S3 users may be suspended, and one that is made again inherits nothing; older gateways would obey
+    /// neither.</summary>
+    public const byte S3Incarnations = SickDisks;
+
     /// <summary>Objects may have ranges that are lost; older OSDs would serve those as zeroes.</summary>
     public const byte LostRanges = SickDisks;
 

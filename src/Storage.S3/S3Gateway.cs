@@ -161,7 +161,7 @@ public sealed partial class S3Gateway
         }
         catch (Exception error)
         {
-            outcome.Error = await ReportAsync(context, error, requestId);
+            await ReportAsync(context, outcome, error, requestId);
         }
 
         if (span is not null)
@@ -209,6 +209,7 @@ public sealed partial class S3Gateway
             return;
         }
 
+        outcome.BucketName = bucketName;
         if (PostForm.Is(context.Request) && bucketName.Length > 0 && key.Length == 0)
         {
             await _forms.HandleAsync(context, bucketName, outcome);
@@ -221,7 +222,8 @@ public sealed partial class S3Gateway
             return;
         }
 
-        AuthenticatedRequest authenticated = SignatureV2.Signs(context.Request)
+        bool isOfVersion2 = SignatureV2.Signs(context.Request);
+        AuthenticatedRequest authenticated = isOfVersion2
             ? await _oldSignatures.AuthenticateAsync(context.Request, cancellation)
             : await _signatures.AuthenticateAsync(context.Request, form: null, cancellation);
         Caller caller = await _callers.FindCallerAsync(
@@ -230,6 +232,7 @@ public sealed partial class S3Gateway
             cancellation
         );
         HeaderText.TakeFromQuery(context.Request);
+        ParameterRules.TakeHeaders(context.Request, isOfVersion2);
 
         S3Scope scope =
             bucketName.Length == 0 ? S3Scope.Service
@@ -262,7 +265,9 @@ public sealed partial class S3Gateway
 
         byte[] body = form.ToArray();
         AuthenticatedRequest request = await _signatures.AuthenticateAsync(context.Request, body, cancellation);
-        Caller caller = await _callers.FindCallerAsync(
+
+        // A key that was removed a moment ago could else make a new one.
+        Caller caller = await _callers.FindCallerNowAsync(
             request.AccessKey,
             SignatureV4.TokenOf(context.Request),
             cancellation
@@ -314,8 +319,8 @@ public sealed partial class S3Gateway
         return new PayloadReader(request.Body, authenticated, length, request.Headers.ContentMD5.ToString(), checksum);
     }
 
-    // Answers with an error, and returns its code.
-    private async Task<string> ReportAsync(HttpContext context, Exception error, string requestId)
+    // Answers with an error.
+    private async Task ReportAsync(HttpContext context, RequestOutcome outcome, Exception error, string requestId)
     {
         S3Exception answer = error switch
         {
@@ -349,23 +354,24 @@ public sealed partial class S3Gateway
             _background.Garbage.Hurry();
         }
 
+        (outcome.Error, outcome.ErrorStatus) = (answer.Error.Code, answer.Error.Status);
         try
         {
-            await WriteErrorAsync(context, error, answer, requestId);
+            BucketRecord? unopened = await CorsAnswer.FindUnopenedAsync(context, outcome, _stack.Buckets);
+            await WriteErrorAsync(context, error, answer, requestId, unopened);
         }
         catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
         {
             context.Abort(); // the client has hung up, and its request is still metered and logged
         }
-
-        return answer.Error.Code;
     }
 
     private static async Task WriteErrorAsync(
         HttpContext context,
         Exception error,
         S3Exception answer,
-        string requestId
+        string requestId,
+        BucketRecord? unopened
     )
     {
         if (LongAnswer.IsWaiting(context))
@@ -393,6 +399,11 @@ public sealed partial class S3Gateway
         foreach ((string name, string value) in answer.Headers)
         {
             context.Response.Headers[name] = value;
+        }
+
+        if (unopened is not null)
+        {
+            CorsRules.Write(context, unopened);
         }
 
         await S3Xml.WriteErrorAsync(context, answer, requestId);

@@ -40,6 +40,8 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         await PressAsync("s3 bucket create&name=knobs&owner=knob", "Done", "belongs to knob");
         await PressAsync("s3 bucket recount&bucket=knobs", "Done", "holds 0 objects");
         await PressAsync("s3 bucket rm&bucket=knobs", "Done", "removed");
+        await PressAsync("s3 user suspend&name=knob", "Done", "suspended");
+        await PressAsync("s3 user resume&name=knob", "Done", "resumed");
         await PressAsync("s3 user rm&name=knob", "Done", "removed");
 
         await PressAsync("osd in&osd=osd.0", "Done", "already in");

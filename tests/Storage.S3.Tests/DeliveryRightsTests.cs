@@ -45,6 +45,29 @@ public sealed class DeliveryRightsTests : IAsyncLifetime
         Assert.DoesNotContain(" two ", log, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("log/", null, true)]
+    [InlineData("log", null, false)]
+    [InlineData("", null, false)]
+    [InlineData("*/", null, false)]
+    [InlineData("log/", "log/2*", false)]
+    [InlineData("*", "log/", false)]
+    public async Task APolicyMayNameExactlyThePrefixOfALog(string allowed, string? denied, bool isTaken)
+    {
+        string[] denial = denied is null ? [] : [Rule("Deny", Logs, resource: "arn:aws:s3:::target/" + denied)];
+        await _other.BucketAsync(
+            "target",
+            [Rule("Allow", Logs, resource: "arn:aws:s3:::target/" + allowed), .. denial]
+        );
+        await using (GatewayFixture.Upkeep(_gateway.Gateway))
+        {
+            Assert.Equal(isTaken ? "" : "AccessDenied", await LogAsync("one", "log/"));
+            await ListOnOneConnectionAsync("one");
+        }
+
+        Assert.Equal(isTaken, (await ContentAsync(_other)).Contains(" one ", StringComparison.Ordinal));
+    }
+
     [Fact]
     public async Task ADenialOfEverybodyStopsLogsAndInventories()
     {
@@ -183,13 +206,13 @@ public sealed class DeliveryRightsTests : IAsyncLifetime
         }
     }
 
-    private Task<string> LogAsync(string bucket) =>
+    private Task<string> LogAsync(string bucket, string prefix = "") =>
         _source.TryS3Async(s3 =>
             s3.PutBucketLoggingAsync(
                 new PutBucketLoggingRequest
                 {
                     BucketName = bucket,
-                    LoggingConfig = new() { TargetBucketName = "target", TargetPrefix = "" },
+                    LoggingConfig = new() { TargetBucketName = "target", TargetPrefix = prefix },
                 }
             )
         );

@@ -49,6 +49,37 @@ public sealed class HeaderTests(GatewayFixture gateway) : IClassFixture<GatewayF
     }
 
     [Fact]
+    public async Task ANotModifiedTellsCachesHowLongToKeepTheirCopy()
+    {
+        string bucket = await gateway.NewBucketAsync();
+        string[] kept = ["Cache-Control: max-age=60", "Expires: Wed, 21 Oct 2037 07:28:00 GMT"];
+        await WireClient.SendAsync(gateway, "PUT", $"/{bucket}/k", kept, "x");
+        WireAnswer answer = await WireClient.SendAsync(gateway, "GET", $"/{bucket}/k", ["If-None-Match: *"]);
+        Assert.Equal(304, answer.Status);
+        Assert.Equal(
+            kept,
+            (string[])[$"Cache-Control: {answer.Header("Cache-Control")}", $"Expires: {answer.Header("Expires")}"]
+        );
+    }
+
+    [Theory]
+    [InlineData("/k?AWSAccessKeyId=key&Signature=x&Expires=1", 403, "http://page.test")]
+    [InlineData("/k?AWSAccessKeyId=key&Signature=x&Expires=9999999999", 403, "http://page.test")]
+    [InlineData("/k?torrent", 501, "http://page.test")]
+    [InlineData("-missing/k?torrent", 501, "")]
+    public async Task APageCanReadWhyItsRequestWasRefusedEarly(string target, int status, string allowed)
+    {
+        string bucket = await gateway.NewBucketAsync();
+        const string Rules =
+            "<CORSConfiguration><CORSRule><AllowedOrigin>http://page.test</AllowedOrigin>"
+            + "<AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>";
+        Assert.Equal(200, await WireClient.StatusAsync(gateway, "PUT", $"/{bucket}?cors", body: Rules));
+        var page = new Kit.RawClient(gateway.Gateway);
+        WireAnswer answer = await page.SendAsync($"GET /{bucket}{target}", "", "Origin: http://page.test");
+        Assert.Equal((status, allowed), (answer.Status, answer.Header("Access-Control-Allow-Origin")));
+    }
+
+    [Fact]
     public async Task AnEmptyDigestIsRefused()
     {
         string bucket = await gateway.NewBucketAsync();

@@ -122,13 +122,13 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
     private static partial Regex Family();
 
     [Theory]
-    [InlineData("GET", "?foo")]
+    [InlineData("GET", "?metrics")]
     [InlineData("DELETE", "?acl")]
     [InlineData("PUT", "?foo=bar")]
-    [InlineData("GET", "/k?foo")]
+    [InlineData("GET", "/k?torrent")]
     [InlineData("PUT", "/k?partNumber=1")]
     [InlineData("DELETE", "/k?foo")]
-    public async Task UnknownParametersAreRefused(string method, string target)
+    public async Task ParametersThatAskForWhatIsNotThereAreRefused(string method, string target)
     {
         string bucket = await gateway.NewBucketAsync();
         Assert.Equal(501, await WireClient.StatusAsync(gateway, method, $"/{bucket}{target}"));

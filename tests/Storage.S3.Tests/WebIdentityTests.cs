@@ -88,6 +88,9 @@ public sealed class WebIdentityTests : IAsyncLifetime
         Assert.Equal(_providerArn, await _iam.DoAsync("Arn", "ListOpenIDConnectProviders"));
         await _iam.DoAsync("", "DeleteOpenIDConnectProvider", "OpenIDConnectProviderArn=" + _providerArn);
         Assert.Equal("InvalidIdentityToken", (await AssumeAsync(Token()))["Code"]);
+        var later = new S3Gateway(_gateway.Cluster, _gateway.Options, TimeProvider.System, _gateway.Log);
+        var session = new RawClient(later, got["AccessKeyId"], got["SecretAccessKey"], got["SessionToken"]);
+        Assert.Equal("InvalidToken", RawClient.Find(await session.SendAsync($"GET /{bucket}/k"), "Code"));
     }
 
     [Fact]

@@ -57,7 +57,7 @@ public sealed class BucketServiceTests
     {
         Caller stranger = Identity(rights);
         List<Func<Task>> calls = [.. AllCalls(stranger, _ => { })];
-        Assert.Equal(27, calls.Count);
+        Assert.Equal(29, calls.Count);
         var link = new ObjectLink(new Uri("http://s3.test"), "us-east-1", "photos", "k", TimeSpan.FromHours(1));
         calls.Add(() => Buckets.ShareAsync(link, stranger, default));
         foreach (Func<Task> call in calls)
@@ -125,6 +125,25 @@ public sealed class BucketServiceTests
         Assert.Equal(ErrorCode.Exists, await CodeAsync(() => Users.CreateAsync(request, s_self, default)));
         (request.Admin, request.Exclusive) = (true, true);
         Assert.Equal(ErrorCode.Exists, await CodeAsync(() => Users.CreateAsync(request, s_self, default)));
+    }
+
+    [Fact]
+    public async Task ASuspensionShowsInListsUntilItIsEnded()
+    {
+        S3UserInfo made = await Users.CreateAsync(new() { Id = "alice" }, s_self, default);
+        var alice = new GetS3UserRequest { User = "alice" };
+        Assert.False((await Users.SuspendAsync(alice, s_self, default)).HasSecretKey);
+        Assert.True(Assert.Single((await Users.ListAsync(new(), s_self, default)).Users).Suspended);
+        await Users.ResumeAsync(alice, s_self, default);
+        S3UserInfo user = await Users.GetAsync(alice, s_self, default);
+        Assert.Equal(
+            (false, made.AccessKey, true),
+            (user.Suspended, user.KeyStates[0].AccessKey, user.KeyStates[0].Active)
+        );
+        Assert.Equal(
+            ErrorCode.NotFound,
+            await CodeAsync(() => Users.SuspendAsync(new() { User = "bob" }, s_self, default))
+        );
     }
 
     [Fact]

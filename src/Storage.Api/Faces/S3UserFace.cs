@@ -19,6 +19,12 @@ internal sealed class S3UserFace(ApiCalls calls) : S3UserApi.S3UserApiBase
     public override Task<Empty> RemoveS3User(RemoveS3UserRequest request, ServerCallContext context) =>
         calls.RunAsync<RemoveS3UserRequest, Empty>(request, context, services => services.S3Users.RemoveAsync);
 
+    public override Task<S3UserInfo> SuspendS3User(GetS3UserRequest request, ServerCallContext context) =>
+        calls.RunAsync<GetS3UserRequest, S3UserInfo>(request, context, services => services.S3Users.SuspendAsync);
+
+    public override Task<S3UserInfo> ResumeS3User(GetS3UserRequest request, ServerCallContext context) =>
+        calls.RunAsync<GetS3UserRequest, S3UserInfo>(request, context, services => services.S3Users.ResumeAsync);
+
     public override Task<S3KeyPair> CreateS3Key(CreateS3KeyRequest request, ServerCallContext context) =>
         calls.RunAsync<CreateS3KeyRequest, S3KeyPair>(request, context, services => services.S3Users.CreateKeyAsync);
 

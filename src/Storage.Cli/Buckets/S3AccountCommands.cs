@@ -67,7 +67,11 @@ internal static class S3AccountCommands
     {
         Argument<string> user = User();
         var key = new Argument<string>("KEY") { Description = "The access key." };
-        return new Verb("rm", "Removes a key; gateways refuse it 10 seconds later.", "storage s3 key rm alice AKEY")
+        return new Verb(
+            "rm",
+            "Removes a key, also of an IAM user; it and its sessions end within 10 seconds.",
+            "storage s3 key rm alice AKEY"
+        )
         {
             user,
             key,

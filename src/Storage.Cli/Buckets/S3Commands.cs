@@ -15,7 +15,16 @@ internal static class S3Commands
             "s3",
             "S3: users, and the gateway itself.",
             [
-                StorageCommand.Group("user", "Users of the S3 gateways.", Create(), List(), Info(), Remove()),
+                StorageCommand.Group(
+                    "user",
+                    "Users of the S3 gateways.",
+                    Create(),
+                    List(),
+                    Info(),
+                    Suspend(),
+                    Resume(),
+                    Remove()
+                ),
                 .. S3AccountCommands.Build(),
                 S3BucketCommands.Build(),
                 S3ImportCommand.Build(),
@@ -91,7 +100,7 @@ internal static class S3Commands
                     {
                         table.Row(
                             user.FullId,
-                            user.DisplayName,
+                            user.DisplayName + (user.Suspended ? " (suspended)" : ""),
                             user.Email,
                             string.Join(' ', user.Keys.Select(key => key.AccessKey))
                         );
@@ -105,7 +114,7 @@ internal static class S3Commands
     private static Verb Info()
     {
         Argument<string> id = Id();
-        return new Verb("info", "A user with its keys.", "storage s3 user info alice") { id }.Does(
+        return new Verb("info", "A user with its keys, IAM users and roles.", "storage s3 user info alice") { id }.Does(
             async (run, cancellation) =>
             {
                 var request = new GetS3UserRequest { User = run.Get(id) };
@@ -116,6 +125,33 @@ internal static class S3Commands
                         cancellation
                     )
                 );
+            }
+        );
+    }
+
+    private static Verb Suspend() =>
+        Switch("suspend", "Shuts a user out after 10 seconds, with its IAM users, roles and sessions.", users =>
+            users.SuspendAsync
+        );
+
+    private static Verb Resume() => Switch("resume", "Lets a suspended user in again.", users => users.ResumeAsync);
+
+    private static Verb Switch(
+        string name,
+        string description,
+        Func<S3UserService, Func<GetS3UserRequest, Caller, CancellationToken, Task<S3UserInfo>>> change
+    )
+    {
+        Argument<string> id = Id();
+        return new Verb(name, description, $"storage s3 user {name} alice") { id }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new GetS3UserRequest { User = run.Get(id) };
+                S3UserInfo user = await run.CallAsync(
+                    (services, caller) => change(services.S3Users)(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(user, S3UserText.SuspensionOf(user));
             }
         );
     }
@@ -144,11 +180,9 @@ internal static class S3Commands
 
     private static void Print(Invocation run, S3UserInfo user) => run.Print(user, console =>
         {
-            console.WriteLine($"user {user.FullId} ({user.DisplayName})");
-            foreach (S3KeyPair key in user.Keys)
+            foreach (string line in S3UserText.LinesOf(user))
             {
-                console.WriteLine($"  access key: {key.AccessKey}");
-                console.WriteLine($"  secret key: {key.SecretKey}");
+                console.WriteLine(line);
             }
         });
 }

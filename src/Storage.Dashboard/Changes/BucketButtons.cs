@@ -25,6 +25,8 @@ internal static class BucketButtons
         VolumeButtons.Proof(ProofSubject.Bucket, "bucket"),
         new("s3 user create", Privilege.Admin, "{name}", CreateUserAsync) { Kind = WorkKind.Data },
         new("s3 user info", Privilege.Admin, "{name}", ShowUserAsync) { Kind = WorkKind.Data },
+        new("s3 user suspend", Privilege.Admin, "!{name}", SuspendUserAsync) { Kind = WorkKind.Data },
+        new("s3 user resume", Privilege.Admin, "{name}", ResumeUserAsync) { Kind = WorkKind.Data },
         new("s3 user rm", Privilege.Admin, "!{name}", RemoveUserAsync) { Kind = WorkKind.Data },
     ];
 
@@ -111,6 +113,16 @@ internal static class BucketButtons
             )
         );
 
+    private static async Task<string> SuspendUserAsync(ChangeRun run) =>
+        S3UserText.SuspensionOf(
+            await run.CallAsync(all => all.S3Users.SuspendAsync(new() { User = run.Subject }, run.Caller, default))
+        );
+
+    private static async Task<string> ResumeUserAsync(ChangeRun run) =>
+        S3UserText.SuspensionOf(
+            await run.CallAsync(all => all.S3Users.ResumeAsync(new() { User = run.Subject }, run.Caller, default))
+        );
+
     private static async Task<string> RemoveUserAsync(ChangeRun run)
     {
         var request = new RemoveS3UserRequest { User = run.Subject, MustExist = true };
@@ -118,7 +130,5 @@ internal static class BucketButtons
         return $"user {request.User} removed";
     }
 
-    private static string TextOf(S3UserInfo user) =>
-        $"user {user.FullId} ({user.DisplayName})"
-        + string.Concat(user.Keys.Select(key => $"\n  access key: {key.AccessKey}\n  secret key: {key.SecretKey}"));
+    private static string TextOf(S3UserInfo user) => string.Join('\n', S3UserText.LinesOf(user));
 }

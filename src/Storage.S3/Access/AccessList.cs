@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Xml.Linq;
 using Storage.S3.Protocol;
 
@@ -6,13 +7,14 @@ namespace Storage.S3.Access;
 /// <summary>A grant of an access control list.</summary>
 /// <param name="Grantee">A user's id, or a group's address.</param>
 /// <param name="Permission">READ, WRITE, READ_ACP, WRITE_ACP or FULL_CONTROL.</param>
-internal readonly record struct Grant(string Grantee, string Permission)
+/// <param name="Incarnation">Which user of that id is meant; see <see cref="Backend.Incarnations"/>.</param>
+internal readonly record struct Grant(string Grantee, string Permission, long Incarnation = 0)
 {
     internal bool IsGroup => Grantee.StartsWith(AccessList.Groups, StringComparison.Ordinal);
 }
 
 /// <summary>Who may do what with a bucket or an object, beside what policies say. It is kept as text:
-/// <c>PERMISSION GRANTEE</c>, separated by commas.</summary>
+/// <c>PERMISSION GRANTEE</c>, followed by the incarnation unless that is 0, separated by commas.</summary>
 internal sealed class AccessList(IEnumerable<Grant> grants)
 {
     internal const string FullControl = "FULL_CONTROL";
@@ -43,7 +45,11 @@ internal sealed class AccessList(IEnumerable<Grant> grants)
             : new AccessList(
                 text.Split(',', StringSplitOptions.RemoveEmptyEntries)
                     .Select(grant => grant.Split(' '))
-                    .Select(parts => new Grant(parts[1], parts[0]))
+                    .Select(parts => new Grant(
+                        parts[1],
+                        parts[0],
+                        parts is [_, _, var number] ? long.Parse(number, CultureInfo.InvariantCulture) : 0
+                    ))
             );
 
     /// <summary>The list that a name stands for.</summary>
@@ -74,7 +80,8 @@ internal sealed class AccessList(IEnumerable<Grant> grants)
     /// <param name="caller">The caller.</param>
     /// <param name="permission">The permission, not FULL_CONTROL.</param>
     /// <param name="ignorePublic">Whether groups count for nothing.</param>
-    internal bool Allows(Caller caller, string permission, bool ignorePublic) =>
+    /// <param name="bucketOwner">Who owns the bucket. Nothing in it is older than that account.</param>
+    internal bool Allows(Caller caller, string permission, bool ignorePublic, string bucketOwner) =>
         _grants.Any(grant =>
             (grant.Permission == permission || grant.Permission == FullControl)
             && grant.Grantee switch
@@ -82,16 +89,28 @@ internal sealed class AccessList(IEnumerable<Grant> grants)
                 AllUsers => !ignorePublic,
                 LogDelivery => caller.Service == LogService,
                 SignedUsers => !ignorePublic && !caller.IsAnonymous,
-                _ => !caller.IsAnonymous && grant.Grantee == caller.Account,
+                _ => !caller.IsAnonymous
+                    && grant.Grantee == caller.Account
+                    && (grant.Incarnation == caller.Incarnation || caller.Account == bucketOwner),
             }
         );
 
     /// <summary>The text to keep; null for the one that everything has.</summary>
     internal string? ToText(string owner) =>
-        _grants is [var only] && only == new Grant(owner, FullControl) ? null : ToString();
+        _grants is [var only] && (only.Grantee, only.Permission) == (owner, FullControl) ? null : ToString();
 
     public override string ToString() =>
-        string.Join(',', _grants.Select(grant => $"{grant.Permission} {grant.Grantee}"));
+        string.Join(
+            ',',
+            _grants.Select(grant =>
+                grant.Incarnation == 0
+                    ? $"{grant.Permission} {grant.Grantee}"
+                    : string.Create(
+                        CultureInfo.InvariantCulture,
+                        $"{grant.Permission} {grant.Grantee} {grant.Incarnation}"
+                    )
+            )
+        );
 
     internal XElement ToXml(string owner) =>
         S3Xml.Element(

@@ -84,7 +84,7 @@ internal sealed class AccessListRequest(UserStore users)
                     "An x-amz-grant- header must be id=, uri= or emailAddress=, several with commas."
                 ),
             };
-            grants.Add(new Grant(grantee, permission));
+            grants.Add(await GrantAsync(grantee, permission, cancellation));
         }
 
         if (canned.Length > 0 && grants.Count > 0)
@@ -146,7 +146,7 @@ internal sealed class AccessListRequest(UserStore users)
                 : S3Xml.Child(grantee, "URI") is { } group ? Group(group)
                 : S3Xml.Child(grantee, "EmailAddress") is { } email ? await OfEmailAsync(email, call.Cancellation)
                 : throw new S3Exception(S3Error.MalformedAcl, "A Grantee has an ID, a URI or an EmailAddress.");
-            grants.Add(new Grant(who, S3Xml.Child(item, "Permission")!));
+            grants.Add(await GrantAsync(who, S3Xml.Child(item, "Permission")!, call.Cancellation));
         }
 
         return new AccessList(grants);
@@ -159,6 +159,17 @@ internal sealed class AccessListRequest(UserStore users)
         address is AccessList.AllUsers or AccessList.SignedUsers or AccessList.LogDelivery
             ? address
             : throw new S3Exception(S3Error.InvalidArgument, "Invalid group uri");
+
+    private async ValueTask<Grant> GrantAsync(string grantee, string permission, CancellationToken cancellation)
+    {
+        var grant = new Grant(grantee, permission);
+        return grant.IsGroup
+            ? grant
+            : grant with
+            {
+                Incarnation = (await users.FindAsync(grantee, cancellation))?.Incarnation ?? 0,
+            };
+    }
 
     private async ValueTask<string> KnownAsync(string id, CancellationToken cancellation) =>
         await users.FindNameAsync(id, cancellation) is not null

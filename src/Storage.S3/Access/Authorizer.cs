@@ -91,17 +91,23 @@ internal static class Authorizer
         RequestFacts facts
     )
     {
+        // A gateway remembers credentials for some seconds after their account was removed.
+        if (caller.Source is not null && caller.Account == bucket.Owner && caller.Incarnation < bucket.OwnerIncarnation)
+        {
+            return Verdict.Denied;
+        }
+
         BucketSettings settings = bucket.Settings;
         PublicAccessBlock block = PublicAccessBlock.Of(settings);
         bool hasLists = !Ownership.IsEnforced(settings);
         bool isOfObject = permission.Scope == PermissionScope.Object;
-        string owner = isOfObject && hasLists && entry is not null ? entry.Owner : bucket.Owner;
+        string owner = isOfObject && hasLists && entry is not null ? OwnerFor(caller, bucket, entry) : bucket.Owner;
         string? list = isOfObject ? entry?.Acl : settings.Documents.GetValueOrDefault(Ownership.AclSetting);
         bool isListed =
             hasLists
             && list is not null
             && permission.Acl is { } grant
-            && AccessList.Read(list, owner).Allows(caller, grant, block.IgnorePublicAcls);
+            && AccessList.Read(list, owner).Allows(caller, grant, block.IgnorePublicAcls, bucket.Owner);
 
         var question = new PolicyQuestion(
             caller,
@@ -131,6 +137,12 @@ internal static class Authorizer
         Verdict verdict = Evaluate(question, owner, policy?.Document, isVoid ? PolicyAnswer.Silent : answer, isListed);
         return verdict == Verdict.NotAllowed && permission.IsGivenUnlessDenied ? Verdict.Allowed : verdict;
     }
+
+    // What a removed account has left in another's bucket does not belong to the next account of its id.
+    private static string OwnerFor(Caller caller, BucketRecord bucket, ObjectEntry entry) =>
+        entry.Owner == caller.Account && entry.Owner != bucket.Owner && entry.OwnerIncarnation != caller.Incarnation
+            ? "#removed"
+            : entry.Owner;
 
     // The one evaluation, for every kind of resource. The answer is that of the resource's policy.
     private static Verdict Evaluate(

@@ -23,6 +23,7 @@ internal sealed record BucketAccess(
 {
     // Shared with the copies that are made for a request's further keys and facts.
     private readonly StrongBox<bool> _neededList = new();
+    private readonly StrongBox<bool> _wasGranted = new();
 
     /// <summary>The request, for conditions that ask about it.</summary>
     internal HttpRequest? Request { get; init; }
@@ -42,6 +43,9 @@ internal sealed record BucketAccess(
 
     /// <summary>Whether only an access control list allowed some of it.</summary>
     internal bool NeededList => _neededList.Value;
+
+    /// <summary>Whether the caller was found to have any of the permissions that were asked about.</summary>
+    internal bool WasGranted => _wasGranted.Value;
 
     private ServedOperation Operation => OperationTable.Of(Action);
 
@@ -195,7 +199,13 @@ internal sealed record BucketAccess(
             _neededList.Value = true;
         }
 
-        return verdict is Verdict.Allowed or Verdict.AllowedByList;
+        bool passes = verdict is Verdict.Allowed or Verdict.AllowedByList;
+        if (passes)
+        {
+            _wasGranted.Value = true;
+        }
+
+        return passes;
     }
 
     private S3Exception Refused(IEnumerable<Need> needs)

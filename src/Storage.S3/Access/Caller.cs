@@ -1,3 +1,4 @@
+using Storage.S3.Backend;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Access;
@@ -15,6 +16,12 @@ internal sealed record Caller(string Account)
 
     /// <summary>The gateway when it delivers a bucket's access log.</summary>
     internal static readonly Caller LoggingService = new("") { Service = "logging.s3.amazonaws.com" };
+
+    /// <summary>Which account of that id it is; see <see cref="Incarnations"/>.</summary>
+    internal long Incarnation { get; init; }
+
+    /// <summary>What the caller's credentials go back to; null for work that the gateway does by itself.</summary>
+    internal CredentialSource? Source { get; init; }
 
     /// <summary>A part of the gateway that works for a bucket's owner, by the name that AWS gives it.</summary>
     internal string? Service { get; init; }
@@ -61,6 +68,35 @@ internal sealed record Caller(string Account)
     /// <summary>Names by which a policy may mean the account that this user or role works for.</summary>
     internal IEnumerable<string> AccountNames => Identity is null ? [] : NamesOf(Account);
 
+    /// <summary>The owner of a bucket, for work that is done in its name.</summary>
+    internal static Caller OwnerOf(BucketRecord bucket) =>
+        new(bucket.Owner) { Incarnation = bucket.OwnerIncarnation ?? 0 };
+
+    /// <summary>The caller as a policy knows it that was set after so many removals of accounts: under other names, if
+    /// its account has taken over its id since.</summary>
+    internal Caller AsKnownAfter(long removals)
+    {
+        if (Incarnation <= removals)
+        {
+            return this;
+        }
+
+        string other = Incarnations.NameOf(Account, Incarnation);
+        return this with
+        {
+            Account = other,
+            Identity = Identity is { } own
+                ? own with
+                {
+                    Arn = Renamed(own.Arn),
+                    RoleArn = own.RoleArn is { } role ? Renamed(role) : null,
+                }
+                : null,
+        };
+
+        string Renamed(string arn) => arn.Replace($"::{Account}:", $"::{other}:", StringComparison.Ordinal);
+    }
+
     /// <exception cref="S3Exception">The caller is anonymous.</exception>
     internal void ExpectSigned()
     {
@@ -78,6 +114,19 @@ internal sealed record Caller(string Account)
         return [account, $"arn:aws:iam::{account}:root", $"arn:aws:iam::{tenant}:user/{account[(dollar + 1)..]}"];
     }
 }
+
+/// <summary>What a session ends with: the key or the identity provider from which it comes, through any chain of roles.
+/// A session of a release up to 1.4 names neither.</summary>
+/// <param name="Account">The account that has the key or the provider.</param>
+/// <param name="UnixMilliseconds">When the key or the provider was made, or else the older session.</param>
+/// <param name="AccessKey">The key, or null.</param>
+/// <param name="Provider">The provider's name, or null.</param>
+internal sealed record CredentialSource(
+    string Account,
+    long UnixMilliseconds,
+    string? AccessKey = null,
+    string? Provider = null
+);
 
 /// <summary>A user or role of an account.</summary>
 /// <param name="Arn">Its name in policies.</param>

@@ -1,6 +1,8 @@
 using Microsoft.AspNetCore.Http;
 using Storage.S3.Backend;
+using Storage.S3.Buckets;
 using Storage.S3.Protocol;
+using Storage.Wire;
 
 namespace Storage.S3.Access;
 
@@ -32,5 +34,33 @@ internal sealed class CorsAnswer
             return Task.CompletedTask;
         });
         return bucket => outcome.Bucket = answer._bucket = bucket;
+    }
+
+    /// <summary>Finds the bucket of a browser's request that has failed before it opened the bucket, as one with an
+    /// expired address does.</summary>
+    /// <returns>Null for any other request, and if the bucket cannot be found.</returns>
+    internal static async ValueTask<BucketRecord?> FindUnopenedAsync(
+        HttpContext context,
+        RequestOutcome outcome,
+        BucketStore buckets
+    )
+    {
+        // After a failure of the cluster, a further read would only keep the client waiting.
+        if (
+            context.Request.Headers.Origin.Count == 0
+            || outcome is not { Bucket: null, BucketName.Length: > 0, ErrorStatus: < 500 or 501 }
+        )
+        {
+            return null;
+        }
+
+        try
+        {
+            return await buckets.FindNowAsync(outcome.BucketName, context.RequestAborted);
+        }
+        catch (Exception error) when (error is S3Exception or MalformedDataException or ObjectDisposedException)
+        {
+            return null; // the client is told what was wrong first
+        }
     }
 }

@@ -18,6 +18,9 @@ internal interface ICallerDirectory
     /// <summary>Finds who has credentials that were checked; an empty key stands for an unsigned request.</summary>
     ValueTask<Caller> FindCallerAsync(string accessKey, string token, CancellationToken cancellation);
 
+    /// <summary>The same, without using what the gateway remembers of the credentials.</summary>
+    ValueTask<Caller> FindCallerNowAsync(string accessKey, string token, CancellationToken cancellation);
+
     /// <summary>An account as the caller of work that is done in its name, with what administrators have allowed and
     /// denied it; null if there is no such account.</summary>
     ValueTask<Caller?> FindAccountAsync(string account, CancellationToken cancellation);
@@ -28,8 +31,7 @@ internal interface ICallerDirectory
     ValueTask<Caller?> FindRoleOfServiceAsync(string arn, BucketRecord bucket, CancellationToken cancellation);
 
     /// <summary>Checks a bucket policy that somebody wants to set, and finds whom its principals name now.</summary>
-    /// <returns>The <see cref="PrincipalIds"/> to store beside it; null if it names no user or role that
-    /// exists.</returns>
+    /// <returns>The <see cref="PrincipalIds"/> to store beside it; null if there is nothing to store.</returns>
     /// <exception cref="S3Exception">The policy is refused.</exception>
     ValueTask<string?> FindPrincipalIdsAsync(string bucketPolicy, CancellationToken cancellation);
 }

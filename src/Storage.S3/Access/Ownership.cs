@@ -8,7 +8,8 @@ namespace Storage.S3.Access;
 /// <summary>Who owns an object that is made, and who may do what with it.</summary>
 /// <param name="Owner">The user who owns it.</param>
 /// <param name="Acl">Its access control list, or null if only its owner has access.</param>
-internal readonly record struct Ownership(string Owner, string? Acl)
+/// <param name="Incarnation">See <see cref="ObjectEntry.OwnerIncarnation"/>.</param>
+internal readonly record struct Ownership(string Owner, string? Acl, long Incarnation = 0)
 {
     /// <summary>Where a bucket's access control list is kept.</summary>
     internal const string AclSetting = "acl";
@@ -33,14 +34,15 @@ internal readonly record struct Ownership(string Owner, string? Acl)
         string writer = call.Caller.IsAnonymous ? bucket.Owner : call.Caller.Account;
         bool given = rule == Enforced || (rule == Preferred && canned == GivesAll);
         string owner = given ? bucket.Owner : writer;
+        long incarnation = owner == bucket.Owner ? 0 : call.Caller.Incarnation;
         AccessList? list = await call.Lists.FromHeadersAsync(call.Request, owner, bucket.Owner, call.Cancellation);
         if (list is null)
         {
-            return new Ownership(owner, null);
+            return new Ownership(owner, null, incarnation);
         }
 
         CheckList(list, bucket.Settings, canned);
-        return new Ownership(owner, list.ToText(owner));
+        return new Ownership(owner, list.ToText(owner), incarnation);
     }
 
     /// <summary>Refuses to put an end to access control lists while the bucket's own gives something away.</summary>

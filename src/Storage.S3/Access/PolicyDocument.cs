@@ -41,9 +41,11 @@ internal sealed class PolicyDocument
     private static readonly string[] s_versions = ["2012-10-17", "2008-10-17"];
     private readonly PolicyStatement[] _statements;
     private readonly PrincipalIds _ids;
+    private readonly PolicyKind _kind;
 
-    private PolicyDocument(PolicyStatement[] statements, PrincipalIds ids)
+    private PolicyDocument(PolicyStatement[] statements, PolicyKind kind, PrincipalIds ids)
     {
+        _kind = kind;
         _statements = statements;
         _ids = ids;
         IsPublic = statements.Any(statement => statement.IsPublic);
@@ -61,7 +63,7 @@ internal sealed class PolicyDocument
     /// <param name="principalIds">What <see cref="PrincipalIds.Write"/> made when the policy was set, or null.</param>
     /// <exception cref="S3Exception">It is malformed, or says something that is not understood.</exception>
     internal static PolicyDocument Parse(string text, PolicyKind kind, string? principalIds = null) =>
-        new(Read(text, kind, isNew: false), PrincipalIds.Read(principalIds, text));
+        new(Read(text, kind, isNew: false), kind, PrincipalIds.Read(principalIds, text));
 
     /// <summary>Reads a policy that somebody wants to set. It also refuses mistakes that stored policies may have:
     /// an element that stands twice, and names that match nothing.</summary>
@@ -69,7 +71,7 @@ internal sealed class PolicyDocument
     /// <param name="kind">What it is for.</param>
     /// <exception cref="S3Exception">It is refused; the message names the line or the statement.</exception>
     internal static PolicyDocument ParseNew(string text, PolicyKind kind) =>
-        new(Read(text, kind, isNew: true), PrincipalIds.None);
+        new(Read(text, kind, isNew: true), kind, PrincipalIds.None);
 
     /// <summary>Judges a request.</summary>
     /// <exception cref="S3Exception">That takes more than a <see cref="MatchBudget"/>.</exception>
@@ -77,6 +79,20 @@ internal sealed class PolicyDocument
     {
         MatchBudget budget = question.Facts.NewBudget();
         PolicyAnswer answer = Judge(question, ref budget);
+
+        // An account that has taken over its id since the policy was set is not whom its principals and conditions
+        // mean. So it gets what a stranger gets, and is still denied what the id is denied.
+        if (
+            _kind != PolicyKind.Identity
+            && answer != PolicyAnswer.Deny
+            && question.Facts.WithStrangers(_ids.Removals) is { } facts
+        )
+        {
+            Caller stranger = question.Caller.AsKnownAfter(_ids.Removals);
+            PolicyAnswer other = Judge(question with { Caller = stranger, Facts = facts }, ref budget);
+            answer = other == PolicyAnswer.Allow ? answer : other;
+        }
+
         budget.Close();
         return answer;
     }

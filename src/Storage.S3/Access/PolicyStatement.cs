@@ -132,6 +132,11 @@ internal sealed class PolicyStatement
         bool isKmsKey = question.Resource.StartsWith(KeyNames.ArnPrefix, StringComparison.Ordinal);
         foreach (PolicyText pattern in _resources)
         {
+            if (pattern.Text == question.Facts.ResourceAlias && !_exceptResources)
+            {
+                return true;
+            }
+
             if (
                 isKmsKey
                 && pattern.Text.StartsWith(KeyNames.ArnPrefix, StringComparison.Ordinal)

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 
@@ -9,27 +10,43 @@ namespace Storage.S3.Access;
 /// whoever has it now.
 /// </summary>
 /// <remarks>They are stored beside the policy as lines: the SHA-256 of the policy's text, then <c>ID ARN</c> for each.
-/// An older gateway may replace the policy and leave the lines; the hash shows that.</remarks>
+/// The line <c>COUNT #removals</c> says how many accounts had been removed (<see cref="Backend.Incarnations"/>). An
+/// older gateway may replace the policy and leave the lines; the hash shows that.</remarks>
 internal sealed class PrincipalIds
 {
     /// <summary>Of a policy whose principals go by their names alone.</summary>
     internal static readonly PrincipalIds None = new([]);
+
+    private const string RemovalsName = "#removals";
 
     private readonly Dictionary<string, string> _ids;
     private readonly ILookup<string, string> _names;
 
     private PrincipalIds(Dictionary<string, string> ids)
     {
+        Removals = ids.Remove(RemovalsName, out string? count) ? long.Parse(count, CultureInfo.InvariantCulture) : 0;
         _ids = ids;
         _names = ids.ToLookup(pair => pair.Value, pair => pair.Key);
     }
 
+    /// <summary>How many accounts had been removed when the policy was set.</summary>
+    internal long Removals { get; }
+
     /// <summary>Makes the text to store.</summary>
     /// <param name="policy">The policy's text.</param>
     /// <param name="ids">Ids by ARN.</param>
-    /// <returns>Null if there are none.</returns>
-    internal static string? Write(string policy, IReadOnlyDictionary<string, string> ids) =>
-        ids.Count == 0 ? null : string.Join('\n', ids.Select(id => $"{id.Value} {id.Key}").Prepend(HashOf(policy)));
+    /// <param name="removals">See <see cref="Removals"/>.</param>
+    /// <returns>Null if there is nothing to store.</returns>
+    internal static string? Write(string policy, IReadOnlyDictionary<string, string> ids, long removals)
+    {
+        List<string> lines = [.. ids.Select(id => $"{id.Value} {id.Key}")];
+        if (removals > 0)
+        {
+            lines.Add(string.Create(CultureInfo.InvariantCulture, $"{removals} {RemovalsName}"));
+        }
+
+        return lines.Count == 0 ? null : string.Join('\n', lines.Prepend(HashOf(policy)));
+    }
 
     /// <summary>Reads what <see cref="Write"/> made, if it was made for this policy.</summary>
     internal static PrincipalIds Read(string? stored, string policy)

@@ -24,6 +24,7 @@ internal sealed class RequestFacts(
     IReadOnlyDictionary<string, string>? extra = null
 )
 {
+    private const string SourceAccount = "aws:sourceaccount";
     private const string RetainUntil = "s3:object-lock-retain-until-date";
 
     // A policy may ask for a key a thousand times, and tags have to be parsed.
@@ -42,6 +43,12 @@ internal sealed class RequestFacts(
     /// have no case. Conditions judge the copy as that PUT.</summary>
     internal IReadOnlyDictionary<string, string?>? Headers { get; init; }
 
+    /// <summary>A text that names the resource too, if a statement has exactly that as its Resource; or null.</summary>
+    internal string? ResourceAlias { get; private init; }
+
+    // Of the account for whose bucket something is delivered.
+    private long SourceIncarnation { get; init; }
+
     private bool IsSigned => IsOfAccount && (request is not null || Headers is not null);
 
     private (string Key, string Value)[] RequestTags =>
@@ -54,16 +61,16 @@ internal sealed class RequestFacts(
 
     /// <summary>The facts of a log, an inventory or an event that the gateway delivers for a bucket.</summary>
     /// <param name="caller">As whom it delivers.</param>
-    /// <param name="bucket">The name of the bucket that is reported on.</param>
-    /// <param name="owner">That bucket's owner.</param>
+    /// <param name="source">The bucket that is reported on.</param>
     /// <param name="destinationOwner">The owner of the bucket or topic that takes it.</param>
     /// <param name="isAboutPrefix">See <see cref="IsAboutPrefix"/>.</param>
+    /// <param name="resourceAlias">See <see cref="ResourceAlias"/>.</param>
     internal static RequestFacts OfDelivery(
         Caller caller,
-        string bucket,
-        string owner,
+        BucketOrigin source,
         string destinationOwner,
-        bool isAboutPrefix = false
+        bool isAboutPrefix = false,
+        string? resourceAlias = null
     ) =>
         new(
             caller,
@@ -71,15 +78,42 @@ internal sealed class RequestFacts(
             null,
             new Dictionary<string, string>
             {
-                ["aws:sourcearn"] = Authorizer.BucketArn + bucket,
-                ["aws:sourceaccount"] = owner,
+                ["aws:sourcearn"] = Authorizer.BucketArn + source.Name,
+                [SourceAccount] = source.Owner,
                 ["s3:resourceaccount"] = destinationOwner,
                 ["s3:x-amz-acl"] = "bucket-owner-full-control",
             }
         )
         {
             IsAboutPrefix = isAboutPrefix,
+            ResourceAlias = resourceAlias,
+            SourceIncarnation = source.OwnerIncarnation,
         };
+
+    /// <summary>The facts as they would be if each account that is younger than a policy had another id.</summary>
+    /// <param name="removals">How many accounts had been removed when the policy was set.</param>
+    /// <returns>Null if no such account has a part in the request.</returns>
+    internal RequestFacts? WithStrangers(long removals)
+    {
+        if (caller.Incarnation <= removals && SourceIncarnation <= removals)
+        {
+            return null;
+        }
+
+        Dictionary<string, string> changed = extra is null ? [] : new(extra);
+        if (SourceIncarnation > removals)
+        {
+            changed[SourceAccount] = Incarnations.NameOf(changed[SourceAccount], SourceIncarnation);
+        }
+
+        return new RequestFacts(caller.AsKnownAfter(removals), request, entry, changed)
+        {
+            Claims = Claims,
+            IsAboutPrefix = IsAboutPrefix,
+            Headers = Headers,
+            ResourceAlias = ResourceAlias,
+        };
+    }
 
     /// <summary>A budget for one decision on this request.</summary>
     internal MatchBudget NewBudget() => new(request?.HttpContext);
@@ -146,7 +180,7 @@ internal sealed class RequestFacts(
             // What the gateway writes by itself crosses no client's connection.
             "aws:securetransport" => Bool(request?.IsHttps != false),
             "aws:sourceip" => request?.HttpContext.Connection.RemoteIpAddress is { } address ? Plain(address) : null,
-            "aws:sourceowner" => ValueOf("aws:sourceaccount"),
+            "aws:sourceowner" => ValueOf(SourceAccount),
             "aws:useragent" => Header("User-Agent"),
             "s3:authtype" when IsSigned => IsPresigned ? "REST-QUERY-STRING" : "REST-HEADER",
             "s3:signatureversion" when IsSigned => request is not null && SignatureV2.Signs(request)
@@ -214,4 +248,14 @@ internal sealed class RequestFacts(
 
     private static string Plain(IPAddress address) =>
         (address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address).ToString();
+}
+
+/// <summary>The bucket for which the gateway delivers a log, an inventory or an event.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Owner">Its owner.</param>
+/// <param name="OwnerIncarnation">Which account of that id owns it; see <see cref="Incarnations"/>.</param>
+internal readonly record struct BucketOrigin(string Name, string Owner, long OwnerIncarnation)
+{
+    internal static BucketOrigin Of(BucketRecord bucket) =>
+        new(bucket.Name, bucket.Owner, bucket.OwnerIncarnation ?? 0);
 }

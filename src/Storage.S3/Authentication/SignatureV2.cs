@@ -91,22 +91,42 @@ public sealed class SignatureV2(
         string secret = await findSecret(accessKey, SignatureV4.TokenOf(request), cancellation)
             ?? throw new S3Exception(S3Error.InvalidAccessKeyId);
 
-        // Of a bucket in path style, some clients sign the path with a slash at its end that they do not send.
-        string path = S3Uri.RawPath(request);
-        bool isRight =
-            SignatureV4.SignaturesEqual(Sign(secret, TextOf(request, date, path)), signature)
-            || (
-                path.LastIndexOf('/') == 0
-                && options.BucketOfHost(request.Host.Host) is not { Length: > 0 }
-                && SignatureV4.SignaturesEqual(Sign(secret, TextOf(request, date, path + "/")), signature)
-            );
-        return isRight
+        return Matches() || (TakeSignedHeaders(request) && Matches())
             ? Authenticated(request, accessKey)
             : throw new S3Exception(
                 S3Error.SignatureDoesNotMatch,
                 "The signature does not match the request. Check the secret key. Signature Version 2 has to cover "
                     + "each x-amz- parameter and each sub-resource; if the client leaves one out, use Version 4."
             );
+
+        // Of a bucket in path style, some clients sign the path with a slash at its end that they do not send.
+        bool Matches()
+        {
+            string path = S3Uri.RawPath(request);
+            return SignatureV4.SignaturesEqual(Sign(secret, TextOf(request, date, path)), signature)
+                || (
+                    path.LastIndexOf('/') == 0
+                    && options.BucketOfHost(request.Host.Host) is not { Length: > 0 }
+                    && SignatureV4.SignaturesEqual(Sign(secret, TextOf(request, date, path + "/")), signature)
+                );
+        }
+    }
+
+    // SDKs sign the type and the MD5 as headers and repeat them in the query. They count only if the signature is
+    // right with them, so the holder of an address cannot choose others.
+    private static bool TakeSignedHeaders(HttpRequest request)
+    {
+        bool isTaken = false;
+        foreach (string name in (string[])["Content-MD5", "Content-Type"])
+        {
+            if (request.Query[name].ToString() is { Length: > 0 } value && request.Headers[name].Count == 0)
+            {
+                request.Headers[name] = HeaderText.Checked(name, value);
+                isTaken = true;
+            }
+        }
+
+        return isTaken;
     }
 
 #pragma warning disable CA5350 // the scheme has no other
@@ -118,7 +138,8 @@ public sealed class SignatureV2(
         Convert.ToBase64String(HMACSHA1.HashData(Encoding.UTF8.GetBytes(secret), Encoding.UTF8.GetBytes(text)));
 #pragma warning restore CA5350
 
-    private static bool IsPresigned(HttpRequest request) =>
+    /// <summary>Whether an address is presigned in this way.</summary>
+    internal static bool IsPresigned(HttpRequest request) =>
         request.Query.ContainsKey("AWSAccessKeyId") && request.Query.ContainsKey("Signature");
 
     // The date header is signed in its place, unless x-amz-date is there, which is signed among its like.

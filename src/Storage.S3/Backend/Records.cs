@@ -81,6 +81,11 @@ internal sealed record ObjectEntry : IVersioned
 
     public required string Owner { get; init; }
 
+    /// <summary>Which account of that id owns it (<see cref="Incarnations"/>); always 0 if that is the bucket's
+    /// owner.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long OwnerIncarnation { get; init; }
+
     /// <summary>Its access control list (<see cref="AccessList"/>), or null if only its owner has access.</summary>
     public string? Acl { get; init; }
 
@@ -249,6 +254,10 @@ internal sealed record BucketRecord : IVersioned
 
     public required string Owner { get; init; }
 
+    /// <summary>Which account of that id owns it (<see cref="Incarnations"/>); null, which stands for 0, if it was made
+    /// before format level 6.</summary>
+    public long? OwnerIncarnation { get; init; }
+
     public long CreatedUnixMilliseconds { get; init; }
 
     /// <summary>Shards of its index, unless that has <see cref="Ranges"/>.</summary>
@@ -339,6 +348,10 @@ internal sealed record UploadRecord : IVersioned
 
     public required string Owner { get; init; }
 
+    /// <summary>See <see cref="ObjectEntry.OwnerIncarnation"/>.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long OwnerIncarnation { get; init; }
+
     /// <summary>Who began it, if that is not the owner of the object that it becomes.</summary>
     public string? Initiator { get; init; }
 
@@ -427,6 +440,19 @@ public sealed record S3User : IVersioned
 
     /// <summary>Whether it may manage all users and their policies.</summary>
     public bool IsAdministrator { get; init; }
+
+    /// <summary>Tells it from earlier users of its id; 0 if there was none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long Incarnation { get; init; }
+
+    /// <summary>Whether gateways refuse its keys, those of its IAM users, and all sessions of either.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsSuspended { get; init; }
+
+    /// <summary>When a key of it or of its IAM users was last removed or deactivated, milliseconds since 1970 UTC; or
+    /// 0. That ends the sessions of releases up to 1.4, which do not say which key has made them.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long KeyEndedUnixMilliseconds { get; init; }
 
     /// <summary>How much it may store, or null.</summary>
     public S3Quota? Quota { get; init; }

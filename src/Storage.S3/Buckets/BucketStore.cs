@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Storage.Cluster;
 using Storage.S3.Access;
 using Storage.S3.Backend;
+using Storage.S3.Metering;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
 using Storage.S3.Users;
@@ -274,6 +275,7 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
                 Forget(known.Name);
                 await _owned.RemoveAsync(bucket, cancellation);
                 await QuotaLedger.OfBucket(pool, bucket, time).RemoveAsync(cancellation);
+                await new SizeMeter(pool, time).CloseAsync(bucket, cancellation);
                 return;
             }
 
@@ -302,6 +304,9 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
             Name = name,
             Id = RandomText.Hex(16),
             Owner = owner,
+            OwnerIncarnation = await pool.HasLevelAsync(FormatLevel.S3Incarnations, cancellation)
+                ? (await UserStore.ReadAsync(pool, owner, cancellation))?.Incarnation ?? 0
+                : null,
             CreatedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
             Shards = options.IndexShards,
         };

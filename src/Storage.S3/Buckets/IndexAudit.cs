@@ -67,8 +67,11 @@ public sealed class IndexAudit(IObjectClient client, S3Options options, TimeProv
         }
     }
 
-    /// <summary>Removes the lists of background work, which outlast all buckets and users. Call it only once these are
-    /// gone and their garbage is collected: whatever the pool holds then has leaked.</summary>
-    public async Task RemoveWorkListsAsync(CancellationToken cancellation) =>
+    /// <summary>Removes the lists of background work and of removed users, which outlast all buckets and users. Call it
+    /// only once these are gone and their garbage is collected: whatever the pool holds then has leaked.</summary>
+    public async Task RemoveWorkListsAsync(CancellationToken cancellation)
+    {
         await _index.RemoveAsync(WorkLists.ObjectName, cancellation);
+        await _index.RemoveAsync(Incarnations.ObjectName, cancellation);
+    }
 }

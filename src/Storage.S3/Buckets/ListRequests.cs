@@ -18,7 +18,8 @@ internal sealed class ListRequests(Pool pool)
             call.Query("prefix"),
             call.Query("delimiter"),
             call.Limit("max-keys", LargestPage),
-            encoded
+            encoded,
+            ListedMetadata.IsWanted(call)
         );
         if (call.Query("allow-unordered") == "true" && query.Delimiter.Length > 0)
         {
@@ -44,12 +45,12 @@ internal sealed class ListRequests(Pool pool)
                 RowPage page = await ListAsync(call, bucket, query, marker);
                 result.Add(S3Xml.Element("Marker", S3Xml.Text(marker, encoded)));
                 AddUnlessEmpty(result, "NextMarker", page.More ? S3Xml.Text(page.Last, encoded) : "");
-                await WriteAsync(call, query, page, result, hasOwner: true);
+                await WriteAsync(call, bucket, query, page, result, hasOwner: true);
                 break;
         }
     }
 
-    private sealed record Query(string Prefix, string Delimiter, int Limit, bool Encoded);
+    private sealed record Query(string Prefix, string Delimiter, int Limit, bool Encoded, bool HasMetadata);
 
     private async Task WriteSecondAsync(S3Call call, BucketRecord bucket, Query query, XElement result)
     {
@@ -64,11 +65,18 @@ internal sealed class ListRequests(Pool pool)
         }
 
         AddUnlessEmpty(result, "NextContinuationToken", page.More ? S3Xml.ToToken(page.Last) : "");
-        await WriteAsync(call, query, page, result, hasOwner: call.Query("fetch-owner") == "true");
+        await WriteAsync(call, bucket, query, page, result, hasOwner: call.Query("fetch-owner") == "true");
     }
 
     // Objects are written as bytes: there are a thousand of them.
-    private static async Task WriteAsync(S3Call call, Query query, RowPage page, XElement result, bool hasOwner)
+    private static async Task WriteAsync(
+        S3Call call,
+        BucketRecord bucket,
+        Query query,
+        RowPage page,
+        XElement result,
+        bool hasOwner
+    )
     {
         AddSizes(result, query, page.More);
         byte[] head = S3Xml.Serialize(result);
@@ -84,6 +92,18 @@ internal sealed class ListRequests(Pool pool)
                 owner = (Encoding.UTF8.GetBytes(id), await OwnerAsync(call, id));
                 TryWrite(text, query, row, owner);
             }
+
+            if (query.HasMetadata)
+            {
+                ObjectEntry entry = Json.Read(row.Value.Span, RecordContext.Default.ObjectEntry);
+                string key = Encoding.UTF8.GetString(row.Name.Span);
+                foreach (XElement element in ListedMetadata.Of(call, bucket, key, entry, version: null))
+                {
+                    text.Raw(S3Xml.Serialize(element, hasDeclaration: false));
+                }
+            }
+
+            text.Raw("</Contents>"u8);
         }
 
         foreach (string common in page.Prefixes)
@@ -96,7 +116,7 @@ internal sealed class ListRequests(Pool pool)
         await S3Xml.WriteAsync(call.Context, 200, text.Raw(end).Written);
     }
 
-    // False if the object belongs to somebody else; nothing is written then.
+    // Leaves the element open. False if the object belongs to somebody else; nothing is written then.
     private static bool TryWrite(XmlText text, Query query, IndexEntry row, (byte[] Id, byte[] Element)? owner)
     {
         ObjectFacts facts = ObjectFacts.Read(row.Value.Span);
@@ -116,8 +136,7 @@ internal sealed class ListRequests(Pool pool)
             .Raw("</Size><StorageClass>"u8)
             .Text(facts.StorageClass.IsEmpty ? "STANDARD"u8 : facts.StorageClass)
             .Raw("</StorageClass>"u8)
-            .Raw(owner?.Element)
-            .Raw("</Contents>"u8);
+            .Raw(owner?.Element);
         return true;
     }
 
@@ -174,7 +193,10 @@ internal sealed class ListRequests(Pool pool)
                 entry.IsMarker
                     ? S3Xml.Element("LastModified", S3Xml.Time(entry.ModifiedUnixMilliseconds))
                     : Facts(entry),
-                S3Xml.Owner(entry.Owner)
+                S3Xml.Owner(entry.Owner),
+                query.HasMetadata && !entry.IsMarker
+                    ? ListedMetadata.Of(call, bucket, key, entry, entry.VersionId ?? VersionId.Null)
+                    : null
             )
         );
     }

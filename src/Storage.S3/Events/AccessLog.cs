@@ -64,7 +64,7 @@ internal sealed partial class AccessLog(
     {
         if (outcome.Bucket is { } source && LoggingSetting.Of(source.Settings) is not null)
         {
-            Add(RequestSummary.Of(context), outcome, began);
+            Add(RequestSummary.Of(context, outcome), outcome, began);
         }
     }
 
@@ -176,11 +176,11 @@ internal sealed partial class AccessLog(
         var text = new StringBuilder();
         foreach ((BucketRecord source, StringBuilder lines) in batch.Lines.Values)
         {
-            if (!DestinationOwner.IsUnchanged(source.Settings, LoggingSetting.Setting, target))
+            if (!DestinationOwner.IsUnchanged(source, LoggingSetting.Setting, target))
             {
                 LogLost(logger, source.Name, setting.Target, "the target has another owner now; set the log again");
             }
-            else if (!LoggingSetting.IsAllowed(source, target, key))
+            else if (!setting.IsAllowed(source, target, key))
             {
                 LogLost(logger, source.Name, setting.Target, "the target's policy does not allow it any more");
             }

@@ -89,7 +89,7 @@ internal sealed class LoggingRequests(BucketStore buckets, string region)
             throw new S3Exception(S3Error.InvalidArgument, "The target bucket encrypts what is written to it.");
         }
 
-        if (!LoggingSetting.IsAllowed(bucket, target, setting.KeyOf(bucket, region, DateTimeOffset.UtcNow)))
+        if (!setting.IsAllowed(bucket, target, setting.KeyOf(bucket, region, DateTimeOffset.UtcNow)))
         {
             throw new S3Exception(
                 S3Error.AccessDenied,

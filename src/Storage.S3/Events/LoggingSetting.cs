@@ -54,14 +54,19 @@ internal sealed record LoggingSetting(string Target, string Prefix, bool IsParti
     }
 
     /// <summary>Whether the target takes an object with the log of a bucket: its policy or its access control list has
-    /// to say so.</summary>
-    internal static bool IsAllowed(BucketRecord source, BucketRecord target, string key) =>
+    /// to say so. A policy may name the prefix without a star, as the users of Ceph write it.</summary>
+    internal bool IsAllowed(BucketRecord source, BucketRecord target, string key) =>
         Authorizer.Allows(
             Caller.LoggingService,
             Permission.PutObject,
             target,
             key,
-            facts: RequestFacts.OfDelivery(Caller.LoggingService, source.Name, source.Owner, target.Owner)
+            facts: RequestFacts.OfDelivery(
+                Caller.LoggingService,
+                BucketOrigin.Of(source),
+                target.Owner,
+                resourceAlias: $"{Authorizer.BucketArn}{target.Name}/{Prefix}"
+            )
         );
 
     /// <summary>The key of a new object of the log.</summary>

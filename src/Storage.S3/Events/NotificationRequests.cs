@@ -41,13 +41,18 @@ internal sealed class NotificationRequests(BucketStore buckets, ITopics topics)
             );
         }
 
+        var owners = new Dictionary<string, long>();
         foreach (string topic in rules.Select(rule => rule.Topic).Distinct())
         {
-            await topics.ExpectTakesEventsAsync(topic, call, bucket);
+            owners[topic] = await topics.ExpectTakesEventsAsync(topic, call, bucket);
         }
 
         string? text = document.HasElements ? StoredXml.Write(document) : null;
-        await buckets.ChangeAsync(bucket, settings => settings.With(NotificationRule.Setting, text), call.Cancellation);
+        await buckets.ChangeAsync(
+            bucket,
+            settings => NotificationRule.NoteOwners(settings.With(NotificationRule.Setting, text), owners),
+            call.Cancellation
+        );
         return true;
     }
 }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Xml.Linq;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
@@ -13,6 +14,9 @@ namespace Storage.S3.Events;
 internal sealed record NotificationRule(string Id, string Topic, string[] Events, string Prefix, string Suffix)
 {
     internal const string Setting = "notification";
+
+    // A line with the ARN and the incarnation, for each topic whose owner's incarnation is not 0.
+    private const string OwnersSetting = "notification owners";
 
     private static readonly string[] s_known =
     [
@@ -37,6 +41,34 @@ internal sealed record NotificationRule(string Id, string Topic, string[] Events
 
     internal static NotificationRule[] Of(BucketSettings settings) =>
         settings.Read(Setting, text => Read(StoredXml.Parse(text))) ?? [];
+
+    /// <summary>Notes the incarnation of each topic's owner, so that no later account of its id gets events.</summary>
+    internal static BucketSettings NoteOwners(BucketSettings settings, Dictionary<string, long> owners)
+    {
+        string[] lines =
+        [
+            .. owners
+                .Where(owner => owner.Value > 0)
+                .Select(owner =>
+                    string.Create(CultureInfo.InvariantCulture, $"{S3Uri.Encode(owner.Key, false)} {owner.Value}")
+                ),
+        ];
+        return settings.With(OwnersSetting, lines.Length > 0 ? string.Join('\n', lines) : null);
+    }
+
+    /// <summary>The incarnation that a topic's owner had when the rules were set.</summary>
+    internal static long OwnerOf(BucketSettings settings, string topic) =>
+        settings
+            .Read(OwnersSetting, text =>
+                text.Split('\n')
+                    .Select(line => line.Split(' '))
+                    .ToDictionary(
+                        words => S3Uri.Decode(words[0]),
+                        words => long.Parse(words[1], CultureInfo.InvariantCulture)
+                    )
+            )
+            ?.GetValueOrDefault(topic)
+        ?? 0;
 
     /// <summary>Reads a checked document.</summary>
     internal static NotificationRule[] Read(XElement document) =>

@@ -49,7 +49,7 @@ internal sealed class Notifier(ITopics topics, string region, TimeProvider time)
             IGrouping<string, (DateTimeOffset, byte[])> topic in events.GroupBy(one => one.Topic, one => one.Event)
         )
         {
-            await topics.PublishAsync(topic.Key, topic);
+            await topics.PublishAsync(topic.Key, NotificationRule.OwnerOf(outcome.Bucket!.Settings, topic.Key), topic);
         }
     }
 

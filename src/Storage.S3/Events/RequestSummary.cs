@@ -10,7 +10,7 @@ namespace Storage.S3.Events;
 /// <param name="Method">Its HTTP method.</param>
 /// <param name="Line">Its method, path and protocol.</param>
 /// <param name="Status">The HTTP status of its answer.</param>
-/// <param name="BytesSent">The length of its answer's body.</param>
+/// <param name="BytesSent">How much of its answer's body was sent.</param>
 internal sealed record RequestSummary(string Id, string Method, string Line, int Status, long BytesSent)
 {
     internal string ClientAddress { get; init; } = "";
@@ -29,7 +29,7 @@ internal sealed record RequestSummary(string Id, string Method, string Line, int
     /// <summary><c>AuthHeader</c> or <c>QueryString</c>, if the request is signed.</summary>
     internal string SignedBy { get; init; } = "";
 
-    internal static RequestSummary Of(HttpContext context)
+    internal static RequestSummary Of(HttpContext context, RequestOutcome outcome)
     {
         (HttpRequest request, HttpResponse response) = (context.Request, context.Response);
         return new RequestSummary(
@@ -37,7 +37,9 @@ internal sealed record RequestSummary(string Id, string Method, string Line, int
             request.Method,
             $"{request.Method} {S3Uri.RawPath(request)}{request.QueryString.Value} {request.Protocol}",
             response.StatusCode,
-            response.ContentLength ?? 0
+            HttpMethods.IsHead(request.Method) ? 0
+                : outcome.Access?.Action == S3Action.GetObject && response.StatusCode < 300 ? outcome.BytesOut
+                : response.ContentLength ?? 0
         )
         {
             ClientAddress = context.Connection.RemoteIpAddress?.ToString() ?? "",

@@ -55,7 +55,7 @@ internal sealed class AccessKeyActions(UserStore users, IdentityStore identities
             throw IamException.Invalid("Status is Active or Inactive.");
         }
 
-        await users.SetKeyAsync(NeedKey(call, holder), status == "Inactive", call.Cancellation);
+        await users.SetKeyAsync(holder.Account, NeedKey(call, holder), status == "Inactive", call.Cancellation);
         callers.Forget();
         return [];
     }

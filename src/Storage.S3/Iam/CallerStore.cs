@@ -7,8 +7,13 @@ using Storage.S3.Users;
 namespace Storage.S3.Iam;
 
 /// <summary>Finds out who holds credentials, and what policies apply; answers are remembered for 10 seconds.</summary>
-internal sealed class CallerStore(UserStore users, IdentityStore identities, SessionTokens sessions, TimeProvider time)
-    : ICallerDirectory
+internal sealed class CallerStore(
+    UserStore users,
+    IdentityStore identities,
+    IdentityProviders providers,
+    SessionTokens sessions,
+    TimeProvider time
+) : ICallerDirectory
 {
     /// <summary>The account of what administrators make: policies of users, and roles for everybody.</summary>
     internal const string Everybody = "";
@@ -16,11 +21,25 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
     private const int LongestRoleName = 64;
     private const int MostRemembered = 10_000;
     private static readonly TimeSpan s_life = TimeSpan.FromSeconds(10);
+
+    // A gateway of release 1.4 takes a key for 20 seconds after its end, and its clock may be ahead.
+    private static readonly TimeSpan s_olderGatewaysLag = TimeSpan.FromSeconds(30);
+    private static readonly S3Error s_suspended = new(
+        "UserSuspended",
+        403,
+        "The account is suspended. An operator can end that by 'storage s3 user resume'."
+    );
     private readonly ConcurrentDictionary<string, (Known Known, long Expires)> _remembered = new(
         StringComparer.Ordinal
     );
 
-    private sealed record Known(string AccessKey, string Secret, Caller Caller, long EndsUnixSeconds = long.MaxValue);
+    private sealed record Known(
+        string AccessKey,
+        string Secret,
+        Caller Caller,
+        bool IsSuspended,
+        long EndsUnixSeconds = long.MaxValue
+    );
 
     /// <summary>Forgets everything, after something was changed by this gateway.</summary>
     internal void Forget() => _remembered.Clear();
@@ -31,8 +50,18 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
     public async ValueTask<Caller> FindCallerAsync(string accessKey, string token, CancellationToken cancellation) =>
         accessKey.Length == 0
             ? Caller.Anonymous
-            : (await FindAsync(accessKey, token, cancellation))?.Caller
-                ?? throw new S3Exception(S3Error.InvalidAccessKeyId);
+            : await FindAsync(accessKey, token, cancellation) switch
+            {
+                null => throw new S3Exception(S3Error.InvalidAccessKeyId),
+                { IsSuspended: true } => throw new S3Exception(s_suspended),
+                { } known => known.Caller,
+            };
+
+    public ValueTask<Caller> FindCallerNowAsync(string accessKey, string token, CancellationToken cancellation)
+    {
+        _remembered.TryRemove(token.Length > 0 ? token : accessKey, out _);
+        return FindCallerAsync(accessKey, token, cancellation);
+    }
 
     public async ValueTask<Caller?> FindAccountAsync(string account, CancellationToken cancellation) =>
         await users.FindAsync(account, cancellation) is { } owner ? await OfUserAsync(owner, null, cancellation) : null;
@@ -88,33 +117,65 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
         bool isListed = key.Identity is null
             ? owner?.Keys.Any(pair => pair.AccessKey == accessKey) == true
             : user?.Keys.Contains(accessKey) == true;
-        return owner is not null && isListed
-            ? new Known(accessKey, key.Secret, await OfUserAsync(owner, user, cancellation))
-            : null;
+        if (owner is null || !isListed)
+        {
+            return null;
+        }
+
+        Caller caller = await OfUserAsync(owner, user, cancellation);
+        var source = new CredentialSource(key.User, key.CreatedUnixMilliseconds, accessKey);
+        return new Known(accessKey, key.Secret, caller with { Source = source }, owner.IsSuspended);
     }
 
     private async ValueTask<Known> ReadTokenAsync(string token, CancellationToken cancellation)
     {
         SessionGrant grant = await sessions.ReadAsync(token, cancellation)
             ?? throw new S3Exception(S3Error.InvalidToken);
-        Caller caller = await OfGrantAsync(grant, cancellation) ?? throw new S3Exception(S3Error.InvalidToken);
+        S3User? owner = await users.FindAsync(grant.Account, cancellation);
+        Caller caller = await OfGrantAsync(grant, owner, cancellation) ?? throw new S3Exception(S3Error.InvalidToken);
 
         // A token without its time counts as old as it can be, so that a Deny of older sessions ends it.
+        DateTimeOffset issued = DateTimeOffset.FromUnixTimeSeconds(
+            grant.IssuedUnixSeconds ?? grant.ExpiresUnixSeconds - SessionGrant.LongestSession
+        );
+        CredentialSource source = grant.Source ?? new CredentialSource(grant.Account, issued.ToUnixTimeMilliseconds());
+        S3User? giver = source.Account == grant.Account ? owner : await users.FindAsync(source.Account, cancellation);
+        if (!await HoldsAsync(source, giver, cancellation))
+        {
+            throw new S3Exception(
+                S3Error.InvalidToken,
+                "The session has ended, because the access key or the identity provider that it came from has."
+            );
+        }
+
         caller = caller with
         {
+            Source = source,
             IsTemporary = true,
-            TokenIssued = DateTimeOffset.FromUnixTimeSeconds(
-                grant.IssuedUnixSeconds ?? grant.ExpiresUnixSeconds - SessionGrant.LongestSession
-            ),
+            TokenIssued = issued,
             Session = grant.Policy is null ? null : PolicyDocument.Parse(grant.Policy, PolicyKind.Identity),
         };
-        return new Known(grant.AccessKey, grant.Secret, caller, grant.ExpiresUnixSeconds);
+        bool isSuspended = owner!.IsSuspended || giver is { IsSuspended: true };
+        return new Known(grant.AccessKey, grant.Secret, caller, isSuspended, grant.ExpiresUnixSeconds);
     }
 
+    // The times tell a key or a provider from a later one of its name. A session of an older gateway may come from any
+    // key of its account.
+    private async ValueTask<bool> HoldsAsync(CredentialSource source, S3User? giver, CancellationToken cancellation) =>
+        source switch
+        {
+            { AccessKey: { } key } => (await ReadKeyAsync(key, cancellation))?.Caller.Source == source,
+            { Provider: { } name } => (
+                await providers.FindAsync(source.Account, name, cancellation)
+            )?.CreatedUnixMilliseconds == source.UnixMilliseconds,
+            _ => giver is not null
+                && giver.KeyEndedUnixMilliseconds + s_olderGatewaysLag.TotalMilliseconds < source.UnixMilliseconds
+                && (giver.Incarnation == 0 || giver.CreatedUnixMilliseconds < source.UnixMilliseconds),
+        };
+
     // Null if the account, the user or the role is gone.
-    private async ValueTask<Caller?> OfGrantAsync(SessionGrant grant, CancellationToken cancellation)
+    private async ValueTask<Caller?> OfGrantAsync(SessionGrant grant, S3User? owner, CancellationToken cancellation)
     {
-        S3User? owner = await users.FindAsync(grant.Account, cancellation);
         if (
             owner is null
             || (grant.AccountCreatedUnixMilliseconds is { } created && created != owner.CreatedUnixMilliseconds)
@@ -125,7 +186,7 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
 
         if (grant.Role is not null)
         {
-            return await OfRoleAsync(grant, cancellation);
+            return await OfRoleAsync(grant, owner.Incarnation, cancellation);
         }
 
         Identity? user = await FindUserAsync(grant.Account, grant.User, cancellation);
@@ -138,6 +199,7 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
     private async ValueTask<Caller> OfUserAsync(S3User owner, Identity? user, CancellationToken cancellation) =>
         new(owner.FullId)
         {
+            Incarnation = owner.Incarnation,
             Granted = await GrantedAsync(owner.FullId, cancellation),
             IsAdministrator = owner.IsAdministrator && user is null,
             Identity = user is null ? null : new CallerIdentity(user.ArnIn(owner.FullId), user.Id, user.Name),
@@ -162,7 +224,7 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
         return policies;
     }
 
-    private async ValueTask<Caller?> OfRoleAsync(SessionGrant grant, CancellationToken cancellation)
+    private async ValueTask<Caller?> OfRoleAsync(SessionGrant grant, long incarnation, CancellationToken cancellation)
     {
         string account = grant.RoleAccount!;
         Identity? role = await identities.TryFindAsync(account, IdentityKind.Role, grant.Role!, cancellation);
@@ -174,6 +236,7 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
         List<PolicyDocument> policies = PoliciesOf(role!);
         return new Caller(grant.Account)
         {
+            Incarnation = incarnation,
             Identity = new CallerIdentity(
                 SessionArn(account, role!.Name, grant.SessionName),
                 $"{role.Id}:{grant.SessionName}",
@@ -204,7 +267,7 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
             return null;
         }
 
-        RequestFacts facts = RequestFacts.OfDelivery(Caller.S3Service, bucket.Name, account, account);
+        RequestFacts facts = RequestFacts.OfDelivery(Caller.S3Service, BucketOrigin.Of(bucket), account);
         var question = new PolicyQuestion(Caller.S3Service, "sts:AssumeRole", arn, facts);
         var grant = new SessionGrant
         {
@@ -222,7 +285,7 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
             PolicyDocument.Parse(role.Trust!, PolicyKind.Trust, role.TrustedIds),
             needsPolicy: true
         )
-            ? await OfRoleAsync(grant, cancellation)
+            ? await OfRoleAsync(grant, bucket.OwnerIncarnation ?? 0, cancellation)
             : null;
     }
 

@@ -18,7 +18,7 @@ internal sealed class IamService : IIamActions
         Identities = new IdentityStore(pool, time);
         Providers = new IdentityProviders(pool, time);
         Tokens = new SessionTokens(pool);
-        var callers = new CallerStore(Users, Identities, Tokens, time);
+        var callers = new CallerStore(Users, Identities, Providers, Tokens, time);
         Callers = callers;
         _parts =
         [

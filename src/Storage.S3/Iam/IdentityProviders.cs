@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json.Serialization;
 using System.Xml.Linq;
 using Storage.Cluster;
 using Storage.Messaging;
@@ -21,6 +22,10 @@ internal sealed record IdentityProvider(
 ) : IVersioned
 {
     public int Version { get; init; } = 1;
+
+    /// <summary>Which account of that id has entered it; see <see cref="Incarnations"/>.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long CreatorIncarnation { get; init; }
 
     /// <summary>How policies name the provider at an address: without the scheme.</summary>
     internal static string NameOf(string url) => url.Split("://", 2)[^1];
@@ -94,7 +99,10 @@ internal sealed class IdentityProviders(Pool pool, TimeProvider time) : IIamActi
             Members(call, "ThumbprintList"),
             call.Caller.Account,
             time.GetUtcNow().ToUnixTimeMilliseconds()
-        );
+        )
+        {
+            CreatorIncarnation = call.Caller.Incarnation,
+        };
         byte[] record = Json.Write(provider, RecordContext.Default.IdentityProvider);
         return
             await FindAsync(account, name, call.Cancellation) is null

@@ -77,8 +77,7 @@ internal sealed class IdentityStore(Pool pool, TimeProvider time)
     }
 
     /// <summary>Checks a policy that somebody wants to set, and finds whom its principals name now.</summary>
-    /// <returns>The <see cref="PrincipalIds"/> to store beside it; null if it names no user or role that
-    /// exists.</returns>
+    /// <returns>The <see cref="PrincipalIds"/> to store beside it; null if there is nothing to store.</returns>
     /// <exception cref="Protocol.S3Exception">The policy is refused.</exception>
     internal async ValueTask<string?> FindPrincipalIdsAsync(
         string policy,
@@ -117,7 +116,7 @@ internal sealed class IdentityStore(Pool pool, TimeProvider time)
                 name.Length <= IamLimits.NameLength ? TryFindAsync(account, wanted, name, cancellation) : default;
         }
 
-        return PrincipalIds.Write(policy, ids);
+        return PrincipalIds.Write(policy, ids, await new Incarnations(pool).CountAsync(cancellation));
     }
 
     /// <summary>Lists those of a kind by name, each with the mark after which a list can go on.</summary>

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Storage.Client;
 using Storage.Messaging;
+using Storage.S3.Access;
 using Storage.S3.Backend;
 
 namespace Storage.S3.Iam;
@@ -22,6 +23,9 @@ internal sealed record SessionGrant
     /// <summary>When that account was made: one that is made anew under its name is another. Null in the tokens of
     /// older gateways.</summary>
     public long? AccountCreatedUnixMilliseconds { get; init; }
+
+    /// <summary>What the session ends with; null in the tokens of older gateways.</summary>
+    public CredentialSource? Source { get; init; }
 
     /// <summary>The id of the user of that account who got them, or null for the account itself.</summary>
     public string? User { get; init; }

@@ -176,7 +176,10 @@ internal sealed class SourceSettings(BucketStore buckets, RemoteBucket store, Ve
             return settings =>
             {
                 BucketPolicy.Check(text, bucket.Name, settings);
-                return settings.With(name, text);
+
+                // The policy means the bucket's present owner, also if another account had its id before.
+                string? ids = PrincipalIds.Write(text, new Dictionary<string, string>(), bucket.OwnerIncarnation ?? 0);
+                return settings.With(name, text).With(BucketPolicy.PrincipalsSetting, ids);
             };
         }
 

@@ -125,7 +125,7 @@ internal sealed class InventorySetting(XElement document)
                 target,
                 key,
                 null,
-                RequestFacts.OfDelivery(caller, source.Name, source.Owner, target.Owner)
+                RequestFacts.OfDelivery(caller, BucketOrigin.Of(source), target.Owner)
             );
     }
 
@@ -149,7 +149,7 @@ internal sealed class InventorySetting(XElement document)
                 Permission.PutObject,
                 target,
                 FolderOf(source) + "*",
-                facts: RequestFacts.OfDelivery(one, source.Name, source.Owner, target.Owner, isAboutPrefix: true)
+                facts: RequestFacts.OfDelivery(one, BucketOrigin.Of(source), target.Owner, isAboutPrefix: true)
             );
     }
 

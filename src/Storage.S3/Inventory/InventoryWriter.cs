@@ -160,7 +160,7 @@ internal sealed class InventoryWriter(
     )
     {
         BucketRecord target = await buckets.FindNowAsync(setting.Target, cancellation);
-        if (!DestinationOwner.IsUnchanged(bucket.Settings, InventorySetting.Settings + setting.Id, target))
+        if (!DestinationOwner.IsUnchanged(bucket, InventorySetting.Settings + setting.Id, target))
         {
             throw new S3Exception(S3Error.AccessDenied, "The bucket has another owner now. Set the inventory again.");
         }

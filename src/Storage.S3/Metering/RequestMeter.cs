@@ -23,15 +23,17 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
     private readonly Dictionary<Account, S3Activity> _sums = [];
     private readonly HashSet<Account> _unwritten = [];
 
-    private Dictionary<UsageKey, S3Activity> _fresh = [];
+    private Dictionary<(UsageKey Key, string Book), S3Activity> _fresh = [];
     private readonly RequestMetrics _metrics = new();
 
-    /// <summary>Counts a request that was answered. Those that were denied, or failed by our fault, are free.</summary>
+    /// <summary>Counts a request that was answered. One that failed by our fault is free, and so is one for which its
+    /// caller has shown no right: else strangers could raise the bill of a private bucket.</summary>
     internal void Add(HttpContext context, RequestOutcome outcome, DateTimeOffset began)
     {
         DateTimeOffset now = time.GetUtcNow();
         S3Activity one =
-            outcome.Access is { } access && context.Response.StatusCode is not (403 or >= 500)
+            outcome.Access is { WasGranted: true } access
+            && Math.Max(context.Response.StatusCode, outcome.ErrorStatus) is not (403 or >= 500)
                 ? Classify(context, outcome, access.Action)
                 : default;
         lock (_lock)
@@ -39,7 +41,10 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
             _metrics.Add(outcome, context.Response.StatusCode, now > began ? now - began : default, one);
             if (one != default && outcome.Bucket is { } bucket)
             {
-                var key = new UsageKey(UsageKey.HourOf(now), UsageKey.Bucket, bucket.Owner, bucket.Name);
+                (UsageKey, string) key = (
+                    new UsageKey(UsageKey.HourOf(now), UsageKey.Bucket, bucket.Owner, bucket.Name),
+                    UsageBook.NameOf(bucket)
+                );
                 _fresh[key] = _fresh.GetValueOrDefault(key).Plus(one);
             }
         }
@@ -60,12 +65,10 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
         }
     }
 
-    private static S3Activity Classify(HttpContext context, RequestOutcome outcome, S3Action action)
-    {
-        bool isDone = context.Response.StatusCode < 300;
-        return action switch
+    private static S3Activity Classify(HttpContext context, RequestOutcome outcome, S3Action action) =>
+        action switch
         {
-            S3Action.GetObject => new(Reads: 1, BytesOut: isDone ? context.Response.ContentLength ?? 0 : 0),
+            S3Action.GetObject => new(Reads: 1, BytesOut: outcome.BytesOut),
             S3Action.PutObject or S3Action.UploadPart => new(Writes: 1, BytesIn: outcome.BytesIn),
             S3Action.ListObjects
             or S3Action.ListObjectsV2
@@ -80,7 +83,6 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
                 _ => new(Writes: 1),
             },
         };
-    }
 
     /// <summary>Writes again and again, and once more when it is told to end.</summary>
     internal async Task RunAsync(CancellationToken cancellation)
@@ -104,16 +106,16 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
     /// <summary>Writes the sums that have changed; not beside another call.</summary>
     internal async ValueTask WriteAsync(CancellationToken cancellation)
     {
-        Dictionary<UsageKey, S3Activity> fresh;
+        Dictionary<(UsageKey Key, string Book), S3Activity> fresh;
         lock (_lock)
         {
             (fresh, _fresh) = (_fresh, []);
         }
 
         _hours ??= new UsageLedger(pool.Client, _writer);
-        foreach ((UsageKey key, S3Activity more) in fresh)
+        foreach (((UsageKey key, string book), S3Activity more) in fresh)
         {
-            var account = new Account(key.Owner, key.Name, UsageBook.MonthOf(UsageKey.StartOf(key.Hour)));
+            var account = new Account(book, key.Name, UsageBook.MonthOf(UsageKey.StartOf(key.Hour)));
             _hours.Add(
                 await pool.GetIdAsync(cancellation),
                 key,
@@ -130,8 +132,7 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
                 key: UsageBook.KeyOf(account.Month, account.Bucket, _writer),
                 value: Json.Write(new UsageRecord { Sums = _sums[account] }, RecordContext.Default.UsageRecord)
             );
-            string name = UsageBook.Prefix + account.Owner;
-            (await pool.ExecuteAsync(name, put, cancellation, evenIfFull: true)).ThrowUnlessOk(name);
+            (await pool.ExecuteAsync(account.Book, put, cancellation, evenIfFull: true)).ThrowUnlessOk(account.Book);
             _unwritten.Remove(account);
         }
 
@@ -146,5 +147,5 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
     [LoggerMessage(30, LogLevel.Warning, "Usage was not written; it is kept for the next try: {Reason}")]
     private static partial void LogNotWritten(ILogger logger, string reason);
 
-    private readonly record struct Account(string Owner, string Bucket, DateOnly Month);
+    private readonly record struct Account(string Book, string Bucket, DateOnly Month);
 }

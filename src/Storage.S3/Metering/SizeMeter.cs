@@ -17,11 +17,18 @@ internal sealed class SizeMeter(Pool pool, TimeProvider time) : IBucketChore
 
     public bool Concerns(BucketRecord bucket) => true;
 
-    public async ValueTask RunAsync(BucketRecord bucket, TimeSpan day, CancellationToken cancellation)
+    public ValueTask RunAsync(BucketRecord bucket, TimeSpan day, CancellationToken cancellation) =>
+        AddAsync(bucket, isRemoved: false, cancellation);
+
+    /// <summary>Adds the time from the last count of a bucket to its removal, when it held nothing.</summary>
+    internal ValueTask CloseAsync(BucketRecord bucket, CancellationToken cancellation) =>
+        AddAsync(bucket, isRemoved: true, cancellation);
+
+    private async ValueTask AddAsync(BucketRecord bucket, bool isRemoved, CancellationToken cancellation)
     {
         DateTimeOffset now = time.GetUtcNow();
         DateOnly month = UsageBook.MonthOf(now);
-        string book = UsageBook.Prefix + bucket.Owner;
+        string book = UsageBook.NameOf(bucket);
         var change = new ObjectOperation();
         UsageRecord? present = await ReadAsync(month);
         SizeSample? last = (present ?? await ReadAsync(month.AddMonths(-1)))?.Last;
@@ -33,7 +40,8 @@ internal sealed class SizeMeter(Pool pool, TimeProvider time) : IBucketChore
         }
 
         double hours = (now - DateTimeOffset.FromUnixTimeMilliseconds(last.UnixMilliseconds)).TotalHours;
-        if (hours < (bucket.Settings.IsCounted ? 0 : Math.Min(24, last.Objects / ObjectsPerHour)))
+        double pause = isRemoved || bucket.Settings.IsCounted ? 0 : Math.Min(24, last.Objects / ObjectsPerHour);
+        if (hours < pause || (isRemoved && last.Bytes == 0))
         {
             return;
         }

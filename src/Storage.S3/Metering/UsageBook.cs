@@ -28,6 +28,12 @@ internal static class UsageBook
     internal const string Prefix = "usage.";
     private const int KeptMonths = 13;
 
+    /// <summary>The object with a user's usage. A later user of its id has another one.</summary>
+    internal static string NameOf(string user, long incarnation) => Prefix + Incarnations.NameOf(user, incarnation);
+
+    /// <summary>The object with the usage of a bucket's owner.</summary>
+    internal static string NameOf(BucketRecord bucket) => NameOf(bucket.Owner, bucket.OwnerIncarnation ?? 0);
+
     /// <summary>The first day of a moment's month, UTC.</summary>
     internal static DateOnly MonthOf(DateTimeOffset time) => new(time.UtcDateTime.Year, time.UtcDateTime.Month, 1);
 
@@ -45,15 +51,13 @@ internal static class UsageBook
     /// <summary>Reads a month's sums by bucket, also of buckets that are gone.</summary>
     internal static async ValueTask<Dictionary<string, S3Activity>> ReadAsync(
         Pool pool,
-        string user,
+        string book,
         DateOnly month,
         CancellationToken cancellation
     )
     {
         var sums = new Dictionary<string, S3Activity>(StringComparer.Ordinal);
-        await foreach (
-            (byte[] key, byte[] value) in pool.EnumerateOmapAsync(Prefix + user, FolderOf(month), 1000, cancellation)
-        )
+        await foreach ((byte[] key, byte[] value) in pool.EnumerateOmapAsync(book, FolderOf(month), 1000, cancellation))
         {
             string bucket = Encoding.UTF8.GetString(key).Split('/')[1];
             sums[bucket] = sums.GetValueOrDefault(bucket)

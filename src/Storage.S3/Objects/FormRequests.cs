@@ -49,6 +49,7 @@ internal sealed class FormRequests(
     /// <param name="outcome">Takes what becomes of it.</param>
     internal async Task HandleAsync(HttpContext context, string bucketName, RequestOutcome outcome)
     {
+        ParameterRules.ExpectPlainForm(context.Request);
         PostForm form = await PostForm.ReadAsync(context.Request, context.RequestAborted);
         (string? accessKey, (long Least, long Most) length) = await _signature.CheckAsync(
             form,

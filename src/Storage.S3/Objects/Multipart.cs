@@ -253,6 +253,35 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
         CancellationToken cancellation
     )
     {
+        try
+        {
+            return await CommitAsync(bucket, key, uploadId, completion, cancellation);
+        }
+        catch (S3Exception refusal) when (refusal.Error.Status < 500)
+        {
+            // Another sending of this completion may have committed after this one found the upload. Its object is
+            // then what fails the condition or fills the quota, and the client must not believe in another writer.
+            if (
+                !await bucketIndex.HasAsync(bucket, key, IndexNames.Upload(key, uploadId), cancellation)
+                && await bucketIndex.FindVersionAsync(bucket, key, one => one.UploadId == uploadId, cancellation)
+                    is { } own
+            )
+            {
+                return own;
+            }
+
+            throw;
+        }
+    }
+
+    private async ValueTask<ObjectEntry> CommitAsync(
+        BucketRecord bucket,
+        string key,
+        string uploadId,
+        Completion completion,
+        CancellationToken cancellation
+    )
+    {
         byte[] uploadKey = IndexNames.Upload(key, uploadId);
         (UploadRecord? record, byte[] uploadRaw) = await FindAsync(bucket, key, uploadId, cancellation);
         if (record is null)
@@ -502,6 +531,7 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
             ETag = $"{Convert.ToHexStringLower(md5.GetHashAndReset())}-{wanted.Count}",
             ModifiedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
             Owner = record.Owner,
+            OwnerIncarnation = record.OwnerIncarnation,
             Acl = record.Acl,
             Headers = record.Headers,
             Tags = record.Tags,

@@ -134,6 +134,7 @@ internal sealed class MultipartRequests(
             LegalHold = hold,
             Key = key,
             Owner = ownership.Owner,
+            OwnerIncarnation = ownership.Incarnation,
             Initiator = call.Caller.IsAnonymous || ownership.Owner == call.Owner ? null : call.Owner,
             Acl = ownership.Acl,
             CreatedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),

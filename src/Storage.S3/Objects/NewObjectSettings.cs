@@ -42,6 +42,7 @@ internal readonly record struct NewObjectSettings(
             ETag = etag,
             ModifiedUnixMilliseconds = now.ToUnixTimeMilliseconds(),
             Owner = Ownership.Owner,
+            OwnerIncarnation = Ownership.Incarnation,
             Acl = Ownership.Acl,
             Headers = Headers,
             Tags = Tags,

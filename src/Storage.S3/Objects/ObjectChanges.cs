@@ -54,7 +54,12 @@ internal sealed class ObjectChanges(BucketIndex index, S3Options options, TimePr
             KeyHistory history = guesses
                 ? new KeyHistory(key, bucket.Settings) { IsGuess = true }
                 : await index.ReadAsync(bucket, key, null, cancellation);
-            if (entry.IsSmall && history.Current is { Entry: { IsSmall: true } there } && there.Has(entry.Segments[0]))
+            if (
+                (entry.IsSmall || intent is not null)
+                && entry.Segments is [var data, ..]
+                && history.Current?.Entry is { } there
+                && there.Has(data)
+            )
             {
                 return there; // by an earlier sending of the same operation
             }

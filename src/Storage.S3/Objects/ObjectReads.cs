@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Globalization;
 using System.IO.Pipelines;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
 using Storage.S3.Access;
 using Storage.S3.Backend;
@@ -41,6 +42,7 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
             }
 
             response.StatusCode = status;
+            StoredHeaders.WriteForCaches(call, entry.Headers);
             return;
         }
 
@@ -87,6 +89,7 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
         {
             ReadOnlyMemory<byte> content = ObjectData.ContentOf(entry.Segments[0], secret);
             await response.BodyWriter.WriteAsync(content.Slice((int)offset, (int)length), call.Cancellation);
+            call.Outcome.BytesOut = length;
         }
         else
         {
@@ -94,7 +97,7 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
                 entry.Segments,
                 offset,
                 length,
-                new ResponseSink(response.BodyWriter, data.Memory),
+                new ResponseSink(response.BodyWriter, data.Memory, call.Outcome),
                 call.Cancellation
             );
         }
@@ -156,7 +159,7 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
 
     // Hands the answer to the server in small pieces, so that a client that does not read them keeps no more than a
     // few.
-    private sealed class ResponseSink(PipeWriter body, MemoryBudget memory) : IByteSink
+    private sealed class ResponseSink(PipeWriter body, MemoryBudget memory, RequestOutcome outcome) : IByteSink
     {
         private const int PieceBytes = 64 << 10;
         private Task _flush = Task.CompletedTask;
@@ -174,10 +177,12 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
                 ValueTask<FlushResult> flush = body.FlushAsync(cancellation);
                 if (flush.IsCompletedSuccessfully)
                 {
-                    _ = flush.Result;
+                    ExpectConnected(flush.Result);
+                    outcome.BytesOut += count;
                     continue;
                 }
 
+                outcome.BytesOut += flush.IsCompleted ? 0 : count;
                 _flush = flush.AsTask();
                 if (!await memory.WaitAsync(_flush))
                 {
@@ -188,6 +193,15 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
             }
 
             return taken;
+        }
+
+        // Kestrel drops what is written after the client has gone, and cancels the request only a moment later.
+        private static void ExpectConnected(FlushResult flushed)
+        {
+            if (flushed.IsCompleted)
+            {
+                throw new ConnectionResetException("The client has hung up.");
+            }
         }
     }
 }

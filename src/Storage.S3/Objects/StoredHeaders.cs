@@ -99,6 +99,19 @@ internal static class StoredHeaders
         }
     }
 
+    /// <summary>Adds those that a 304 has to repeat, since a cache renews its copy by them (RFC 9110
+    /// §15.4.5).</summary>
+    internal static void WriteForCaches(S3Call call, Dictionary<string, string> headers)
+    {
+        foreach ((string query, string header) in s_overrides.Where(one => one.Header is "Cache-Control" or "Expires"))
+        {
+            if ((call.Query(query) is { Length: > 0 } wanted ? wanted : headers.GetValueOrDefault(header)) is { } value)
+            {
+                call.Response.Headers[header] = HeaderText.Checked(query, value);
+            }
+        }
+    }
+
     private static void TakeRedirect(HttpRequest request, Dictionary<string, string> headers)
     {
         if (request.Headers[Redirect].ToString() is not { Length: > 0 } place)

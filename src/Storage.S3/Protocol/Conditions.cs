@@ -120,7 +120,7 @@ internal readonly record struct WriteCondition(string IfMatch, string IfNoneMatc
         new(S3Error.PreconditionFailed) { Details = [("Condition", condition)] };
 }
 
-/// <summary>What a removal asks of what it removes. Where there is nothing, nothing is asked.</summary>
+/// <summary>What a removal asks of what it removes.</summary>
 /// <param name="IfMatch">Entity tags of which it must have one; <c>*</c> for any; empty for no such condition.</param>
 /// <param name="IfModified">When it must have been changed last, to the second; or null.</param>
 /// <param name="IfSize">Bytes it must have; or null.</param>
@@ -148,6 +148,13 @@ internal readonly record struct RemovalCondition(string IfMatch, DateTimeOffset?
     {
         if (current is null)
         {
+            // Of several clients that remove one object by its tag, only one may hear of a success. Clients of Ceph
+            // expect a success for a star, and for a word that no object could have as its tag.
+            if (EntityTags.NamesAnObject(IfMatch))
+            {
+                throw new S3Exception(S3Error.NoSuchKey);
+            }
+
             return;
         }
 
@@ -172,9 +179,16 @@ internal readonly record struct RemovalCondition(string IfMatch, DateTimeOffset?
 /// S3 does.</summary>
 internal static class EntityTags
 {
+    private const int Md5Digits = 32;
+
     internal static bool MatchStrongly(string header, string etag) => Match(header, etag, weakly: false);
 
     internal static bool MatchWeakly(string header, string etag) => Match(header, etag, weakly: true);
+
+    /// <summary>Whether a header has a tag in quotes, or one that begins with an MD5 as ours do.</summary>
+    internal static bool NamesAnObject(string header) =>
+        header.Contains('"', StringComparison.Ordinal)
+        || (header.Length >= Md5Digits && header[..Md5Digits].All(char.IsAsciiHexDigit));
 
     private static bool Match(string header, string etag, bool weakly)
     {

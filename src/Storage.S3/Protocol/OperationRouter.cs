@@ -12,17 +12,6 @@ internal static class OperationRouter
         .Served.GroupBy(row => (row.Scope, row.Method))
         .ToDictionary(rows => rows.Key, rows => rows.OrderByDescending(row => row.Selectors.Length).ToArray());
 
-    // Parameters of addresses presigned by Signature Version 2, which its check has looked at; the last two repeat
-    // signed headers.
-    private static readonly string[] s_signature =
-    [
-        "AWSAccessKeyId",
-        "Signature",
-        "Expires",
-        "content-type",
-        "content-md5",
-    ];
-
     /// <summary>Finds what a request asks for.</summary>
     /// <param name="request">The request.</param>
     /// <param name="scope">What its path names.</param>
@@ -47,18 +36,9 @@ internal static class OperationRouter
                 Bucket => " of a bucket",
                 _ => " of an object",
             };
-        foreach (string name in request.Query.Keys)
+        if (ParameterRules.Apply(operation, scope, request) is { } name)
         {
-            bool served =
-                operation is not null
-                && (
-                    operation.Parameters.Contains(name)
-                    || operation.Selectors.Any(selector => selector.Split('=')[0] == name)
-                );
-            if (!served && !IsFree(name))
-            {
-                throw NotImplemented($"{what} with the query parameter '{name}'", "Parameter", name);
-            }
+            throw NotImplemented($"{what} with the query parameter '{name}'", "Parameter", name);
         }
 
         if (operation is null)
@@ -114,10 +94,6 @@ internal static class OperationRouter
             ? request.Query.ContainsKey(selector)
             : request.Query[selector[..equals]] == selector[(equals + 1)..];
     }
-
-    // S3 leaves parameters that begin with x- to the client; x-amz- ones stand for headers, and are judged as those.
-    private static bool IsFree(string parameter) =>
-        parameter.StartsWith("x-", StringComparison.OrdinalIgnoreCase) || s_signature.Contains(parameter);
 
     // SDKs name the operation they mean; a request that arrives as another one went wrong on its way, as virtual-host
     // style without a domain does.

@@ -25,9 +25,6 @@ internal static class OperationTable
     // Ceph's clients do without an order where it costs something.
     private const string Unordered = "allow-unordered";
 
-    // MinIO's client does without the answer to it.
-    private const string UpdateTime = "withUpdatedAt";
-
     // Asks for the state of restores, which there are none of.
     private const string Restores = "x-amz-optional-object-attributes";
 
@@ -38,9 +35,6 @@ internal static class OperationTable
     private const string Lists =
         "x-amz-acl x-amz-grant-read x-amz-grant-write x-amz-grant-read-acp x-amz-grant-write-acp "
         + "x-amz-grant-full-control";
-
-    // What a form adds to the address that it sends the browser to, which may be one of S3.
-    private const string FormResult = "bucket key etag";
 
     private const string Bypass = "x-amz-bypass-governance-retention";
     private const string Traits =
@@ -76,6 +70,9 @@ internal static class OperationTable
         Permission.GetObjectRetention,
         Permission.GetObjectLegalHold,
     ];
+
+    // Without these a listing with metadata=true lacks an object's headers and its tags.
+    private static readonly Permission[] s_listed = [Permission.GetObject, Permission.GetObjectTagging];
 
     internal static readonly IReadOnlyList<ServedOperation> Served =
     [
@@ -121,11 +118,12 @@ internal static class OperationTable
             "",
             [Permission.ListBucket],
             List,
-            $"{Page} {Unordered} max-keys marker {FormResult}",
+            $"{Page} {Unordered} max-keys marker metadata",
             Restores
         ) with
         {
             UsesIndex = true,
+            Optional = s_listed,
         },
         Row(
             ListObjectsV2,
@@ -134,11 +132,12 @@ internal static class OperationTable
             "list-type=2",
             [Permission.ListBucket],
             List,
-            $"{Page} {Unordered} max-keys continuation-token fetch-owner start-after",
+            $"{Page} {Unordered} max-keys continuation-token fetch-owner start-after metadata",
             Restores
         ) with
         {
             UsesIndex = true,
+            Optional = s_listed,
         },
         Row(
             ListObjectVersions,
@@ -147,11 +146,12 @@ internal static class OperationTable
             "versions",
             [On("ListBucketVersions", "READ")],
             List,
-            Page + " max-keys key-marker version-id-marker",
+            Page + " max-keys key-marker version-id-marker metadata",
             Restores
         ) with
         {
             UsesIndex = true,
+            Optional = s_listed,
         },
         Row(
             ListMultipartUploads,
@@ -276,15 +276,7 @@ internal static class OperationTable
             headers: s_body
         ),
         Row(DeleteBucketEncryption, "DELETE", Bucket, "encryption", [On("PutEncryptionConfiguration")], Setting),
-        Row(
-            GetBucketLifecycleConfiguration,
-            "GET",
-            Bucket,
-            "lifecycle",
-            [On("GetLifecycleConfiguration")],
-            Setting,
-            UpdateTime
-        ),
+        Row(GetBucketLifecycleConfiguration, "GET", Bucket, "lifecycle", [On("GetLifecycleConfiguration")], Setting),
         Row(
             PutBucketLifecycleConfiguration,
             "PUT",
@@ -405,7 +397,7 @@ internal static class OperationTable
             "",
             [Permission.GetObject],
             ReadObject,
-            $"{Overrides} {FormResult} versionId partNumber",
+            $"{Overrides} versionId partNumber",
             Read
         ) with
         {

@@ -24,11 +24,20 @@ internal sealed class RequestOutcome
     /// <summary>What was asked for; null if the request did not come so far.</summary>
     internal BucketAccess? Access { get; set; }
 
+    /// <summary>The name of the bucket in its address; empty if there is none, or for a preflight.</summary>
+    internal string BucketName { get; set; } = "";
+
     /// <summary>The bucket as it was judged; null if there is none.</summary>
     internal BucketRecord? Bucket { get; set; }
 
     /// <summary>Code of the error that was answered; empty if there was none.</summary>
     internal string Error { get; set; } = "";
+
+    /// <summary>That error's HTTP status, also if the answer had begun with 200; else 0.</summary>
+    internal int ErrorStatus { get; set; }
+
+    /// <summary>Bytes of an object that were handed to the client's connection.</summary>
+    internal long BytesOut { get; set; }
 
     /// <summary>Bytes of its body, once a request on an object has succeeded.</summary>
     internal long BytesIn { get; set; }

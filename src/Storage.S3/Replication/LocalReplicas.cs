@@ -41,6 +41,14 @@ internal sealed class LocalReplicas(
     )
     {
         BucketRecord target = await buckets.FindNowAsync(place.Bucket, cancellation);
+        if (!DestinationOwner.IsUnchanged(source, ReplicationRule.SettingFor(target.Name), target))
+        {
+            throw new S3Exception(
+                S3Error.AccessDenied,
+                $"The bucket {target.Name} has another owner now. To copy to it, set the replication rules again."
+            );
+        }
+
         KeyHistory history = await ReadAsync(target, key, entry, cancellation);
         ReplicaRights.ExpectReadable(source, key, entry, keepsOwner: OwnerIn(target, entry) == entry.Owner);
         var receipt = new ReplicaReceipt(place.ToString());
@@ -131,12 +139,16 @@ internal sealed class LocalReplicas(
             ObjectEntry replica = bare with
             {
                 Owner = OwnerIn(target, entry),
+                OwnerIncarnation =
+                    OwnerIn(target, entry) == target.Owner ? 0
+                    : entry.Owner == source.Owner ? source.OwnerIncarnation ?? 0
+                    : entry.OwnerIncarnation,
                 Retention = entry.IsMarker ? null : DefaultRetention.Of(target.Settings, time.GetUtcNow()),
             };
             refused.Clear();
             replica = entry.IsMarker ? replica : Describe(source, target, history.Key, entry, replica, null, refused);
             var rights = new ReplicaRights(
-                new Caller(source.Owner),
+                Caller.OwnerOf(source),
                 target,
                 history.Key,
                 replica with
@@ -260,7 +272,7 @@ internal sealed class LocalReplicas(
     {
         Retention? retention = ReplicaLocks.Stronger(copy.Retention, entry.Retention, time.GetUtcNow());
         ObjectEntry asked = entry with { Encryption = copy.Encryption, Retention = retention };
-        var rights = new ReplicaRights(new Caller(source.Owner), target, key, asked);
+        var rights = new ReplicaRights(Caller.OwnerOf(source), target, key, asked);
         if (entry.Tags != copy.Tags && May(rights.MayTag(there), "s3:PutObjectTagging"))
         {
             copy = copy with { Tags = entry.Tags };

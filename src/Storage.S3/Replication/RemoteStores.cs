@@ -201,6 +201,29 @@ internal sealed class RemoteStores(Pool pool)
         );
     }
 
+    /// <summary>Takes its stores, and its buckets of stores that are open to all, from a user who is being removed.
+    /// They serve nobody until an operator adds the store again, since they still hold that user's copies.</summary>
+    internal async ValueTask WithdrawAsync(string user, CancellationToken cancellation)
+    {
+        string removed = user + " (removed)"; // no id has a space
+        await foreach ((byte[] name, byte[] raw) in pool.EnumerateOmapAsync(ObjectName, "", 1000, cancellation))
+        {
+            if (Json.Read(raw, RecordContext.Default.RemoteStore) is { } store && store.User == user)
+            {
+                byte[] after = Json.Write(store with { User = removed }, RecordContext.Default.RemoteStore);
+                await TryReplaceAsync(ObjectName, name, raw, after, cancellation); // else an operator has replaced it
+            }
+        }
+
+        await foreach ((byte[] place, byte[] raw) in pool.EnumerateOmapAsync(UsersName, "", 1000, cancellation))
+        {
+            if (Encoding.UTF8.GetString(raw) == user)
+            {
+                await TryReplaceAsync(UsersName, place, raw, Encoding.UTF8.GetBytes(removed), cancellation);
+            }
+        }
+    }
+
     private static S3Exception Taken(ReplicaPlace place) =>
         new(S3Error.AccessDenied, $"Another user replicates to {place}. Choose another bucket of that store.");
 
@@ -227,7 +250,9 @@ internal sealed class RemoteStores(Pool pool)
         ObjectOperation operation = new ObjectOperation()
             .Add(OperationCode.CompareOmap, key: key, value: before)
             .Add(OperationCode.SetOmap, key: key, value: after);
-        PoolResult result = await pool.ExecuteAsync(objectName, operation, cancellation);
+
+        // Replacing an entry takes no room, and the removal of a user must work in a full cluster.
+        PoolResult result = await pool.ExecuteAsync(objectName, operation, cancellation, evenIfFull: before.Length > 0);
         if (result.Code != ResultCode.GuardFailed)
         {
             result.ThrowUnlessOk(objectName);

@@ -38,7 +38,7 @@ internal sealed class ReplicaRights(Caller caller, BucketRecord target, string k
     /// <exception cref="S3Exception">It may not be copied.</exception>
     internal static void ExpectReadable(BucketRecord source, string key, ObjectEntry entry, bool keepsOwner)
     {
-        var owner = new Caller(source.Owner);
+        Caller owner = Caller.OwnerOf(source);
         var facts = new RequestFacts(owner, null, entry) { Headers = HeadersOf(null) };
         Verdict[] verdicts = [.. Reading.Select(one => Authorizer.Judge(owner, one, source, key, entry, facts))];
         if (!entry.IsMarker && (verdicts.Contains(Verdict.Denied) || !(keepsOwner || verdicts.Any(IsAllowed))))

@@ -39,11 +39,7 @@ internal sealed class ReplicationRequests(
                 await PutAsync(call, bucket);
                 return true;
             case S3Action.DeleteBucketReplication:
-                await buckets.ChangeAsync(
-                    bucket,
-                    settings => settings.With(ReplicationRule.Setting, null),
-                    call.Cancellation
-                );
+                await buckets.ChangeAsync(bucket, settings => With(settings, null, []), call.Cancellation);
                 call.Response.StatusCode = 204;
                 return true;
             default:
@@ -70,9 +66,13 @@ internal sealed class ReplicationRequests(
         Caller? role = await callers.FindRoleOfServiceAsync(arn, bucket, call.Cancellation);
         var rights = new RuleRights(call, bucket, arn, role);
         ReplicationRule[] rules = ReplicationRule.Read(document);
+        var targets = new List<BucketRecord>();
         foreach (ReplicationRule rule in rules)
         {
-            await CheckAsync(call, bucket, rule, rights);
+            if (await CheckAsync(call, bucket, rule, rights) is { } target)
+            {
+                targets.Add(target);
+            }
         }
 
         ReplicaPlace[] places =
@@ -100,17 +100,33 @@ internal sealed class ReplicationRequests(
         await buckets.ChangeAsync(
             bucket,
             settings =>
-                settings.Versioning == VersioningState.Enabled
-                    ? settings.With(ReplicationRule.Setting, text)
-                    : throw Unversioned(),
+                settings.Versioning == VersioningState.Enabled ? With(settings, text, targets) : throw Unversioned(),
             call.Cancellation
         );
+    }
+
+    // The rules, and who owns their destinations in this cluster.
+    private static BucketSettings With(BucketSettings settings, string? rules, List<BucketRecord> targets)
+    {
+        settings = DestinationOwner.ForgetAll(settings, ReplicationRule.SettingFor(""));
+        foreach (BucketRecord target in targets.DistinctBy(target => target.Name))
+        {
+            settings = DestinationOwner.Note(settings, ReplicationRule.SettingFor(target.Name), target);
+        }
+
+        return settings.With(ReplicationRule.Setting, rules);
     }
 
     private static S3Exception Unversioned() =>
         new(S3Error.InvalidRequest, "Versioning must be 'Enabled' on the bucket to apply a replication configuration");
 
-    private async ValueTask CheckAsync(S3Call call, BucketRecord bucket, ReplicationRule rule, RuleRights rights)
+    // Returns the destination, if it is in this cluster.
+    private async ValueTask<BucketRecord?> CheckAsync(
+        S3Call call,
+        BucketRecord bucket,
+        ReplicationRule rule,
+        RuleRights rights
+    )
     {
         ReplicaPlace place = rule.Destination;
         string keys = rule.Prefixes.MaxBy(prefix => prefix.Length) + "*";
@@ -128,7 +144,7 @@ internal sealed class ReplicationRequests(
             }
 
             await remotes.ExpectUsableAsync(place, bucket.Owner, takes: false, call.Cancellation);
-            return;
+            return null;
         }
 
         BucketRecord target;
@@ -155,5 +171,6 @@ internal sealed class ReplicationRequests(
         }
 
         rights.ExpectWritable(target, keys);
+        return target;
     }
 }

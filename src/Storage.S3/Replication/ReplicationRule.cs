@@ -36,6 +36,9 @@ internal sealed record ReplicationRule(
         """
     );
 
+    /// <summary>The name under which the owner of a destination in this cluster is noted.</summary>
+    internal static string SettingFor(string destination) => $"{Setting} {destination}";
+
     /// <summary>The rules of a bucket that are in force.</summary>
     internal static ReplicationRule[] Of(BucketSettings settings) =>
         settings.Read(Setting, text => Read(StoredXml.Parse(text))) ?? [];

@@ -75,7 +75,7 @@ internal sealed class RuleRights
     /// <exception cref="S3Exception">It is refused.</exception>
     internal void ExpectWritable(BucketRecord target, string keys)
     {
-        if (!new ReplicaRights(new Caller(_source.Owner), target, keys).MayWrite)
+        if (!new ReplicaRights(Caller.OwnerOf(_source), target, keys).MayWrite)
         {
             throw Refused("The bucket's owner may not write to the destination.");
         }

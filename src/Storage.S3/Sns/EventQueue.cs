@@ -16,12 +16,18 @@ internal readonly record struct QueuedEvent(byte[] Name, byte[] Text)
     internal DateTimeOffset Time =>
         new(long.Parse(Name.AsSpan(0, 16), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture), default);
 
-    internal static QueuedEvent Of(long ticks, byte[] text) =>
-        new(Encoding.ASCII.GetBytes($"{ticks:x16}:{RandomText.Hex(16)}"), text);
+    /// <summary>The incarnation of the account whose topic it is meant for; see <see cref="Incarnations"/>.</summary>
+    internal long Incarnation =>
+        Array.IndexOf(Name, (byte)'#') is > 0 and var mark
+            ? long.Parse(Name.AsSpan(mark + 1), CultureInfo.InvariantCulture)
+            : 0;
+
+    internal static QueuedEvent Of(long ticks, byte[] text, long incarnation = 0) =>
+        new(Encoding.ASCII.GetBytes(Incarnations.NameOf($"{ticks:x16}:{RandomText.Hex(16)}", incarnation)), text);
 }
 
 /// <summary>A topic's events that were not taken yet, the oldest first: the omap of <c>events.ARN</c>, with entries
-/// <c>TICKS:RANDOM</c>. The object is there only while it has some.</summary>
+/// <c>TICKS:RANDOM</c> or <c>TICKS:RANDOM#INCARNATION</c>. The object is there only while it has some.</summary>
 internal sealed class EventQueue(Pool pool, string topic)
 {
     internal const string Prefix = WorkLists.EventQueuePrefix;

@@ -178,6 +178,14 @@ internal sealed partial class EventSender(
                     continue;
                 }
 
+                QueuedEvent[] foreign = [.. page.Where(one => one.Incarnation != found!.OwnerIncarnation)];
+                if (foreign.Length > 0)
+                {
+                    await queue.RemoveAsync(foreign, cancellation);
+                    LogLost(logger, foreign.Length, topic, "it has another owner now; set the bucket's rules again");
+                    continue;
+                }
+
                 var delivery = new TopicDelivery(TopicArn.Read(topic) ?? default, found);
                 QueuedEvent[] refused = [.. page.Where(one => !delivery.Takes(one.Text))];
                 if (refused.Length > 0)

@@ -41,7 +41,7 @@ internal sealed class SnsService : ITopics
     /// <summary>Sends the queued events until it is told to end.</summary>
     internal Task RunAsync(CancellationToken cancellation) => _sender.RunAsync(cancellation);
 
-    public async ValueTask ExpectTakesEventsAsync(string topic, S3Call call, BucketRecord bucket)
+    public async ValueTask<long> ExpectTakesEventsAsync(string topic, S3Call call, BucketRecord bucket)
     {
         if (
             TopicArn.Read(topic) is not { } arn
@@ -56,9 +56,9 @@ internal sealed class SnsService : ITopics
         var facts = new RequestFacts(call.Caller, call.Request);
         var question = new PolicyQuestion(call.Caller, TopicDelivery.Action, arn.In(_region), facts);
         if (
-            !delivery.AllowsService(bucket.Name, bucket.Owner, _region)
+            !delivery.AllowsService(BucketOrigin.Of(bucket), _region)
             && !(
-                delivery.Takes(bucket.Name, bucket.Owner, _region)
+                delivery.Takes(BucketOrigin.Of(bucket), _region)
                 && Authorizer.Allows(question, arn.Account, found.ReadPolicy())
             )
         )
@@ -69,12 +69,18 @@ internal sealed class SnsService : ITopics
                     + "s3.amazonaws.com, or both the caller and the bucket's owner need that right."
             );
         }
+
+        return found.OwnerIncarnation;
     }
 
-    public async ValueTask PublishAsync(string topic, IEnumerable<(DateTimeOffset Time, byte[] Text)> events)
+    public async ValueTask PublishAsync(
+        string topic,
+        long incarnation,
+        IEnumerable<(DateTimeOffset Time, byte[] Text)> events
+    )
     {
         await EnterIntoWorkListAsync(topic);
-        QueuedEvent[] queued = [.. events.Select(one => QueuedEvent.Of(one.Time.UtcTicks, one.Text))];
+        QueuedEvent[] queued = [.. events.Select(one => QueuedEvent.Of(one.Time.UtcTicks, one.Text, incarnation))];
         await new EventQueue(_pool, topic).AddAsync(queued, CancellationToken.None);
         _sender.Wake(topic);
     }

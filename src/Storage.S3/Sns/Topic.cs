@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json.Serialization;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
@@ -25,6 +26,10 @@ internal sealed record Topic : IVersioned
 
     /// <summary>The <see cref="Access.PrincipalIds"/> of its policy.</summary>
     public string? PrincipalIds { get; init; }
+
+    /// <summary>Which account of its id owns it; see <see cref="Incarnations"/>.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long OwnerIncarnation { get; init; }
 
     /// <summary>Its policy, or null.</summary>
     internal PolicyDocument? ReadPolicy() =>

@@ -56,6 +56,7 @@ internal sealed class TopicActions(
                 Name = arn.Name,
                 Attributes = attributes,
                 PrincipalIds = ids,
+                OwnerIncarnation = call.Caller.Incarnation,
             };
         }
 

@@ -13,15 +13,19 @@ internal sealed class TopicDelivery(TopicArn arn, Topic? topic)
     private readonly PolicyDocument? _policy = topic?.ReadPolicy();
 
     /// <summary>Whether the topic's policy lets the service <c>s3.amazonaws.com</c> publish for a bucket.</summary>
-    internal bool AllowsService(string bucket, string owner, string region) =>
-        Authorizer.Allows(Question(Caller.S3Service, bucket, owner, region), arn.Account, _policy);
+    internal bool AllowsService(BucketOrigin bucket, string region) =>
+        Authorizer.Allows(Question(Caller.S3Service, bucket, region), arn.Account, _policy);
 
     /// <summary>Whether the service or the bucket's owner may publish for a bucket.</summary>
-    internal bool Takes(string bucket, string owner, string region) =>
-        AllowsService(bucket, owner, region)
+    internal bool Takes(BucketOrigin bucket, string region) =>
+        AllowsService(bucket, region)
         || (
-            _policy?.Judge(Question(Caller.S3Service, bucket, owner, region)) != PolicyAnswer.Deny
-            && Authorizer.Allows(Question(new Caller(owner), bucket, owner, region), arn.Account, _policy)
+            _policy?.Judge(Question(Caller.S3Service, bucket, region)) != PolicyAnswer.Deny
+            && Authorizer.Allows(
+                Question(new Caller(bucket.Owner) { Incarnation = bucket.OwnerIncarnation }, bucket, region),
+                arn.Account,
+                _policy
+            )
         );
 
     /// <summary>Whether the topic takes an event that <see cref="Events.EventRecord"/> wrote.</summary>
@@ -42,13 +46,18 @@ internal sealed class TopicDelivery(TopicArn arn, Topic? topic)
         using var document = JsonDocument.Parse(queued);
         JsonElement record = document.RootElement.GetProperty("Records")[0];
         JsonElement bucket = record.GetProperty("s3").GetProperty("bucket");
+
+        // The owner's incarnation was judged when the rule was set, and a bucket never gets another owner.
         return Takes(
-            bucket.GetProperty("name").GetString()!,
-            bucket.GetProperty("ownerIdentity").GetProperty("principalId").GetString()!,
+            new BucketOrigin(
+                bucket.GetProperty("name").GetString()!,
+                bucket.GetProperty("ownerIdentity").GetProperty("principalId").GetString()!,
+                OwnerIncarnation: 0
+            ),
             record.GetProperty("awsRegion").GetString()!
         );
     }
 
-    private PolicyQuestion Question(Caller caller, string bucket, string owner, string region) =>
-        new(caller, Action, arn.In(region), RequestFacts.OfDelivery(caller, bucket, owner, arn.Account));
+    private PolicyQuestion Question(Caller caller, BucketOrigin bucket, string region) =>
+        new(caller, Action, arn.In(region), RequestFacts.OfDelivery(caller, bucket, arn.Account));
 }

@@ -74,10 +74,17 @@ internal sealed class StsService(IamService iam, S3Options options, TimeProvider
             call.Need("WebIdentityToken", IamRequests.LargestForm),
             call.Cancellation
         );
-        string provider = IdentityProvider.ArnOf(account, IdentityProvider.NameOf(who.Provider.Url));
+        string name = IdentityProvider.NameOf(who.Provider.Url);
+        string provider = IdentityProvider.ArnOf(account, name);
+        var caller = new Caller(who.Provider.Creator)
+        {
+            Incarnation = who.Provider.CreatorIncarnation,
+            Provider = provider,
+            Source = new CredentialSource(account, who.Provider.CreatedUnixMilliseconds, Provider: name),
+        };
         return
         [
-            .. await AssumeAsync(call with { Caller = new Caller(who.Provider.Creator) { Provider = provider } }, who),
+            .. await AssumeAsync(call with { Caller = caller }, who),
             new XElement("SubjectFromWebIdentityToken", S3Xml.Printable(who.Subject)),
             new XElement("Audience", who.Audience),
             new XElement("Provider", provider),
@@ -155,10 +162,20 @@ internal sealed class StsService(IamService iam, S3Options options, TimeProvider
     private async ValueTask<XElement> GrantAsync(IamCall call, SessionGrant grant, int seconds)
     {
         DateTimeOffset now = time.GetUtcNow();
-        S3User owner = await iam.Users.FindAsync(grant.Account, call.Cancellation)
-            ?? throw IamException.Denied($"sts:{call.Action} for an account that was removed");
+        S3User? owner = await iam.Users.FindAsync(grant.Account, call.Cancellation);
+        if (owner is null || (grant.Account == call.Caller.Account && owner.Incarnation != call.Caller.Incarnation))
+        {
+            throw IamException.Denied($"sts:{call.Action} for an account that was removed");
+        }
+
+        if (owner.IsSuspended)
+        {
+            throw IamException.Denied($"sts:{call.Action} for an account that is suspended");
+        }
+
         grant = grant with
         {
+            Source = call.Caller.Source,
             AccountCreatedUnixMilliseconds = owner.CreatedUnixMilliseconds,
             IssuedUnixSeconds = now.ToUnixTimeSeconds(),
             AccessKey = "ASIA" + RandomNumberGenerator.GetString("ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 16),

@@ -1,4 +1,5 @@
 using Storage.Client;
+using Storage.Cluster;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -13,6 +14,8 @@ namespace Storage.S3.Users;
 /// <summary>What an operator does with users and buckets beside making them: keys, policies, quotas, usage.</summary>
 public sealed class S3Admin
 {
+    private const int ReadsAtOnce = 32;
+
     private readonly Pool _pool;
     private readonly UserStore _users;
     private readonly IdentityStore _identities;
@@ -63,7 +66,8 @@ public sealed class S3Admin
         }
     }
 
-    /// <summary>Removes a key of a user; gateways refuse it after 10 seconds.</summary>
+    /// <summary>Removes a key of a user or of one of its IAM users. After 10 seconds, gateways refuse it and the
+    /// sessions that came from it.</summary>
     /// <param name="user">Id, or TENANT$ID.</param>
     /// <param name="accessKey">The key.</param>
     /// <param name="cancellation">Gives up.</param>
@@ -73,16 +77,103 @@ public sealed class S3Admin
     {
         S3User found = await ExpectAsync(user, cancellation);
 
-        // A removal that was cut off has taken the key from the user's record, but the key still works.
+        // A removal that was cut off has taken the key from its holder's list, and left the key's own record.
+        KeyRecord? record = await _users.FindKeyAsync(accessKey, cancellation);
+        if (record?.User != user && !found.Keys.Any(key => key.AccessKey == accessKey))
+        {
+            throw new S3AdminException(
+                S3AdminProblem.NotFound,
+                $"user '{user}' has no key '{accessKey}'" + (record is null ? "" : $"; user '{record.User}' has it")
+            );
+        }
+
         if (
-            !found.Keys.Any(key => key.AccessKey == accessKey)
-            && !await _users.IsOwnKeyAsync(user, accessKey, cancellation)
+            record?.Identity is { } id
+            && await _identities.FindByIdAsync(user, IdentityKind.User, id, cancellation) is { } holder
         )
         {
-            throw new S3AdminException(S3AdminProblem.NotFound, $"user '{user}' has no key '{accessKey}'");
+            try
+            {
+                await _identities.ChangeAsync(
+                    user,
+                    IdentityKind.User,
+                    holder.Name,
+                    now => now with { Keys = [.. now.Keys.Where(key => key != accessKey)] },
+                    cancellation
+                );
+            }
+            catch (Exception error) when (error is IamException or S3Exception { Error.Status: 507 })
+            {
+                // Its holder was renamed meanwhile, or the cluster is full. The key opens nothing without its record.
+            }
         }
 
         await _users.RemoveKeyAsync(user, accessKey, cancellation);
+    }
+
+    /// <summary>Shuts a user out with its IAM users, roles and sessions, or lets it in again. Its buckets stay as they
+    /// are.</summary>
+    /// <param name="user">Id, or TENANT$ID.</param>
+    /// <param name="isSuspended">Whether gateways refuse its requests, after 10 seconds.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The user.</returns>
+    /// <exception cref="S3AdminException">There is no such user, or an upgrade is not finished.</exception>
+    public async ValueTask<S3User> SetSuspendedAsync(string user, bool isSuspended, CancellationToken cancellation)
+    {
+        if (isSuspended && !await _pool.HasLevelAsync(FormatLevel.S3Incarnations, cancellation))
+        {
+            throw new S3AdminException(
+                S3AdminProblem.Refused,
+                "gateways of an older release would not obey a suspension; run 'storage upgrade finish' first, or "
+                    + "deny the user everything with 'storage s3 policy set'"
+            );
+        }
+
+        return await _users.ChangeAsync(user, one => one with { IsSuspended = isSuspended }, cancellation);
+    }
+
+    /// <summary>Reads a user's keys, and the users and roles that it has made in IAM.</summary>
+    /// <param name="user">The user.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>All of them, without secrets.</returns>
+    public async ValueTask<AccountContents> ReadContentsAsync(S3User user, CancellationToken cancellation)
+    {
+        ArgumentNullException.ThrowIfNull(user);
+        return new AccountContents(
+            await ReadKeysAsync([.. user.Keys.Select(pair => pair.AccessKey)]),
+            await ReadAllAsync(user.FullId, IdentityKind.User),
+            [
+                .. await ReadAllAsync(user.FullId, IdentityKind.Role),
+                .. user.IsAdministrator ? await ReadAllAsync(CallerStore.Everybody, IdentityKind.Role) : [],
+            ]
+        );
+
+        async Task<AccountIdentity[]> ReadAllAsync(string account, IdentityKind kind) =>
+            await Tasks.MapAsync(
+                await _identities
+                    .ListAsync(account, kind, "", cancellation)
+                    .Select(entry => entry.Identity)
+                    .ToListAsync(cancellation),
+                ReadsAtOnce,
+                async one => new AccountIdentity(
+                    one.Name,
+                    one.ArnIn(account),
+                    DateTimeOffset.FromUnixTimeMilliseconds(one.CreatedUnixMilliseconds),
+                    await ReadKeysAsync(one.Keys),
+                    one.Trust ?? ""
+                )
+            );
+
+        Task<List<KeyState>> ReadKeysAsync(string[] keys) =>
+            Tasks.FindFirstAsync(keys, int.MaxValue, async name =>
+                await _users.FindKeyAsync(name, cancellation) is { } key
+                    ? new KeyState(
+                        name,
+                        !key.IsInactive,
+                        DateTimeOffset.FromUnixTimeMilliseconds(key.CreatedUnixMilliseconds)
+                    )
+                    : null
+            );
     }
 
     /// <summary>Lists the policies that a user was given, which hold for all buckets.</summary>
@@ -199,7 +290,13 @@ public sealed class S3Admin
         string user,
         DateOnly month,
         CancellationToken cancellation
-    ) => await UsageBook.ReadAsync(_pool, user, month, cancellation);
+    ) =>
+        await UsageBook.ReadAsync(
+            _pool,
+            UsageBook.NameOf(user, (await _users.FindAsync(user, cancellation))?.Incarnation ?? 0),
+            month,
+            cancellation
+        );
 
     /// <summary>Lets gateways copy objects to another store, in place of one of the same name.</summary>
     /// <param name="store">The store.</param>

@@ -6,7 +6,9 @@ using Storage.Messaging;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Iam;
+using Storage.S3.Metering;
 using Storage.S3.Protocol;
+using Storage.S3.Replication;
 
 namespace Storage.S3.Users;
 
@@ -24,8 +26,6 @@ public sealed class UserStore : IUserNames
     private readonly TimeProvider _time;
     private readonly OwnedBuckets _owned;
     private readonly IdentityStore _identities;
-    private readonly System.Collections.Concurrent.ConcurrentDictionary<string, (KeyRecord? Key, long Expires)> _cache =
-        new(StringComparer.Ordinal);
     private readonly System.Collections.Concurrent.ConcurrentDictionary<
         string,
         (string Name, S3Quota? Quota, long Expires)
@@ -84,6 +84,17 @@ public sealed class UserStore : IUserNames
             Keys = [NewPair()],
         };
 
+        // The user is looked for first: the number of a removal is there once the user is gone.
+        if (await FindAsync(user.FullId, cancellation) is not null)
+        {
+            throw Exists(user);
+        }
+
+        if (await _pool.HasLevelAsync(FormatLevel.S3Incarnations, cancellation))
+        {
+            user = user with { Incarnation = await new Incarnations(_pool).FindNextAsync(user.FullId, cancellation) };
+        }
+
         // The key first: a key of a user that does not exist opens nothing, a user without a key could not be told from
         // one that lost it.
         var key = new KeyRecord
@@ -105,7 +116,7 @@ public sealed class UserStore : IUserNames
         else if ((await FindAsync(user.FullId, cancellation))?.Keys.Contains(user.Keys[0]) != true)
         {
             await _pool.RemoveAsync(KeyName(user.Keys[0].AccessKey), cancellation);
-            throw new S3AdminException(S3AdminProblem.Exists, $"user '{user.FullId}' exists");
+            throw Exists(user);
         }
 
         // Last: an address whose user does not exist, or has another one, finds nobody.
@@ -140,9 +151,13 @@ public sealed class UserStore : IUserNames
     /// <param name="fullId">Id, or TENANT$ID.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The user, or null.</returns>
-    public async ValueTask<S3User?> FindAsync(string fullId, CancellationToken cancellation)
+    public ValueTask<S3User?> FindAsync(string fullId, CancellationToken cancellation) =>
+        ReadAsync(_pool, fullId, cancellation);
+
+    /// <summary>Finds a user in the index pool; null if there is none.</summary>
+    internal static async ValueTask<S3User?> ReadAsync(Pool index, string fullId, CancellationToken cancellation)
     {
-        byte[]? data = await _pool.ReadWholeAsync(UserName(fullId), cancellation);
+        byte[]? data = await index.ReadWholeAsync(UserName(fullId), cancellation);
         return data is null ? null : Json.Read(data, RecordContext.Default.S3User);
     }
 
@@ -213,7 +228,8 @@ public sealed class UserStore : IUserNames
         );
     }
 
-    /// <summary>Removes a user and its keys. Its buckets must be gone.</summary>
+    /// <summary>Removes a user with its keys, IAM identities, topics and usage. Its buckets must be gone. What others
+    /// have granted it does not pass to a later user of its id.</summary>
     /// <param name="fullId">Id, or TENANT$ID.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>False if there is no such user.</returns>
@@ -229,7 +245,8 @@ public sealed class UserStore : IUserNames
         {
             throw new S3AdminException(
                 S3AdminProblem.Refused,
-                $"user '{fullId}' owns bucket '{first.Name}' and maybe others: remove them first"
+                $"user '{fullId}' owns bucket '{first.Name}' and maybe others: remove them first, or shut the user "
+                    + $"out with 'storage s3 user suspend {fullId}'"
             );
         }
 
@@ -260,10 +277,17 @@ public sealed class UserStore : IUserNames
         foreach (AccessKeyPair key in user.Keys)
         {
             await RemoveAsync(KeyName(key.AccessKey));
-            _cache.TryRemove(key.AccessKey, out _);
         }
 
-        // Its own IAM users, whose keys open nothing without them, and what administrators gave it.
+        // Its own IAM users, and what administrators gave it.
+        await foreach ((_, Identity own) in _identities.ListAsync(fullId, IdentityKind.User, "", cancellation))
+        {
+            foreach (string key in own.Keys)
+            {
+                await RemoveAsync(KeyName(key));
+            }
+        }
+
         await RemoveAsync(IdentityStore.Prefix + fullId);
         if (await _identities.TryFindAsync(CallerStore.Everybody, IdentityKind.User, fullId, cancellation) is not null)
         {
@@ -271,7 +295,11 @@ public sealed class UserStore : IUserNames
         }
 
         await RemoveAsync(QuotaLedger.Prefix + fullId);
+        await RemoveAsync(UsageBook.NameOf(fullId, user.Incarnation));
+        await new RemoteStores(_pool).WithdrawAsync(fullId, cancellation);
+        await new Incarnations(_pool).EndAsync(fullId, cancellation);
         await RemoveAsync(UserName(fullId));
+        _names.TryRemove(fullId, out _);
         return true;
 
         async ValueTask RemoveAsync(string name)
@@ -307,8 +335,7 @@ public sealed class UserStore : IUserNames
         }
     }
 
-    /// <summary>Finds a key's secret; answers are remembered for 10 seconds, so a removed key works on for that long
-    /// at most.</summary>
+    /// <summary>Finds a key's secret.</summary>
     /// <param name="accessKey">The access key.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The secret, or null if there is no such key.</returns>
@@ -374,19 +401,12 @@ public sealed class UserStore : IUserNames
             : throw IamException.Limit($"A user has at most {IamLimits.KeysOfAccount} access keys. Remove one first.");
     }
 
-    /// <summary>Whether a key signs for a user itself now, and not for one of its IAM users.</summary>
-    internal async ValueTask<bool> IsOwnKeyAsync(string fullId, string accessKey, CancellationToken cancellation)
-    {
-        _cache.TryRemove(accessKey, out _);
-        return await FindKeyAsync(accessKey, cancellation) is { Identity: null } key && key.User == fullId;
-    }
-
     /// <summary>Removes a key; one of the user itself from its record, too.</summary>
     internal async ValueTask RemoveKeyAsync(string fullId, string accessKey, CancellationToken cancellation)
     {
         await ChangeAsync(
             fullId,
-            user => user with { Keys = [.. user.Keys.Where(key => key.AccessKey != accessKey)] },
+            user => WithEndedKey(user) with { Keys = [.. user.Keys.Where(key => key.AccessKey != accessKey)] },
             cancellation
         );
         PoolResult result = await _pool.RemoveAsync(KeyName(accessKey), cancellation);
@@ -394,15 +414,22 @@ public sealed class UserStore : IUserNames
         {
             result.ThrowUnlessOk("key " + accessKey);
         }
-
-        _cache.TryRemove(accessKey, out _);
     }
 
     /// <summary>Lets a key sleep, or work again.</summary>
-    internal async ValueTask SetKeyAsync(string accessKey, bool isInactive, CancellationToken cancellation)
+    internal async ValueTask SetKeyAsync(
+        string fullId,
+        string accessKey,
+        bool isInactive,
+        CancellationToken cancellation
+    )
     {
         await _pool.ExpectLevelAsync(FormatLevel.S3Settings, cancellation);
-        _cache.TryRemove(accessKey, out _);
+        if (isInactive)
+        {
+            await ChangeAsync(fullId, WithEndedKey, cancellation);
+        }
+
         if (await FindKeyAsync(accessKey, cancellation) is { } key)
         {
             using var operation = new PooledOperation();
@@ -414,7 +441,6 @@ public sealed class UserStore : IUserNames
                     Json.Write(key with { Version = 2, IsInactive = isInactive }, RecordContext.Default.KeyRecord)
                 );
             (await _pool.ExecuteAsync(KeyName(accessKey), operation.Value, cancellation)).ThrowUnlessOk(accessKey);
-            _cache.TryRemove(accessKey, out _);
         }
     }
 
@@ -453,7 +479,14 @@ public sealed class UserStore : IUserNames
             operation
                 .Value.Add(OperationCode.AssertVersion, (long)version)
                 .AddData(OperationCode.WriteFull, 0, Json.Write(after, RecordContext.Default.S3User));
-            PoolResult result = await _pool.ExecuteAsync(UserName(fullId), operation.Value, cancellation);
+
+            // A full cluster must not keep an operator from shutting somebody out.
+            PoolResult result = await _pool.ExecuteAsync(
+                UserName(fullId),
+                operation.Value,
+                cancellation,
+                evenIfFull: true
+            );
             if (result.Code != ResultCode.GuardFailed)
             {
                 result.ThrowUnlessOk("user " + fullId);
@@ -464,30 +497,19 @@ public sealed class UserStore : IUserNames
 
     internal static string UserName(string fullId) => "user." + fullId;
 
-    /// <summary>Finds a key; answers are remembered for 10 seconds.</summary>
-    internal async ValueTask<KeyRecord?> FindKeyAsync(string accessKey, CancellationToken cancellation)
-    {
-        if (accessKey.Length is 0 or > 128)
-        {
-            return null;
-        }
+    /// <summary>Finds a key, or null.</summary>
+    internal async ValueTask<KeyRecord?> FindKeyAsync(string accessKey, CancellationToken cancellation) =>
+        accessKey.Length is > 0 and <= 128 && await _pool.ReadWholeAsync(KeyName(accessKey), cancellation) is { } data
+            ? Json.Read(data, RecordContext.Default.KeyRecord)
+            : null;
 
-        long now = _time.GetTimestamp();
-        if (_cache.TryGetValue(accessKey, out (KeyRecord? Key, long Expires) cached) && now < cached.Expires)
-        {
-            return cached.Key;
-        }
+    private static S3AdminException Exists(S3User user) => new(S3AdminProblem.Exists, $"user '{user.FullId}' exists");
 
-        byte[]? data = await _pool.ReadWholeAsync(KeyName(accessKey), cancellation);
-        KeyRecord? key = data is null ? null : Json.Read(data, RecordContext.Default.KeyRecord);
-        if (key is not null)
+    private S3User WithEndedKey(S3User user) =>
+        user with
         {
-            // Unknown keys are not remembered: a flood of them would fill the memory, and a new key must work at once.
-            _cache[accessKey] = (key, now + (long)(s_cacheLife.TotalSeconds * _time.TimestampFrequency));
-        }
-
-        return key;
-    }
+            KeyEndedUnixMilliseconds = _time.GetUtcNow().ToUnixTimeMilliseconds(),
+        };
 
     private static AccessKeyPair NewPair() => new(RandomText.Of(KeyAlphabet, 20), RandomText.Of(SecretAlphabet, 40));
 

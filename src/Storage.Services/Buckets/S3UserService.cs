@@ -1,3 +1,4 @@
+using System.Globalization;
 using Google.Protobuf.WellKnownTypes;
 using Storage.Contracts;
 using Storage.S3.Backend;
@@ -52,14 +53,20 @@ public sealed class S3UserService
             cancellation
         );
 
-    /// <summary>Describes a user, with its secrets.</summary>
+    /// <summary>Describes a user with its secrets, and the users and roles that it has made in IAM.</summary>
     public Task<S3UserInfo> GetAsync(GetS3UserRequest request, Caller caller, CancellationToken cancellation) =>
         _s3.RunAsync(
             caller,
             async () =>
             {
-                S3User? user = await _s3.Users.FindAsync(S3Fields.User(request.User), cancellation);
-                return Describe(user ?? throw NoUser(request.User), withSecrets: true);
+                S3User user = await _s3.Users.FindAsync(S3Fields.User(request.User), cancellation)
+                    ?? throw NoUser(request.User);
+                AccountContents contents = await _s3.Admin.ReadContentsAsync(user, cancellation);
+                S3UserInfo info = Describe(user, withSecrets: true);
+                info.KeyStates.Add(contents.Keys.Select(Describe));
+                info.IamUsers.Add(contents.Users.Select(Describe));
+                info.Roles.Add(contents.Roles.Select(Describe));
+                return info;
             },
             cancellation
         );
@@ -98,6 +105,14 @@ public sealed class S3UserService
             cancellation
         );
 
+    /// <summary>Makes gateways refuse a user, its IAM users, its roles and all their sessions.</summary>
+    public Task<S3UserInfo> SuspendAsync(GetS3UserRequest request, Caller caller, CancellationToken cancellation) =>
+        SetSuspendedAsync(request, isSuspended: true, caller, cancellation);
+
+    /// <summary>Ends the suspension of a user.</summary>
+    public Task<S3UserInfo> ResumeAsync(GetS3UserRequest request, Caller caller, CancellationToken cancellation) =>
+        SetSuspendedAsync(request, isSuspended: false, caller, cancellation);
+
     /// <summary>Gives a user another key pair.</summary>
     public Task<S3KeyPair> CreateKeyAsync(CreateS3KeyRequest request, Caller caller, CancellationToken cancellation) =>
         _s3.RunAsync(
@@ -115,7 +130,7 @@ public sealed class S3UserService
             cancellation
         );
 
-    /// <summary>Removes a key pair of a user.</summary>
+    /// <summary>Removes a key pair of a user or of one of its IAM users.</summary>
     public Task<Empty> RemoveKeyAsync(RemoveS3KeyRequest request, Caller caller, CancellationToken cancellation) =>
         _s3.RunAsync(
             caller,
@@ -249,6 +264,22 @@ public sealed class S3UserService
     internal static ServiceException NoUser(string user) =>
         new(ErrorCode.NotFound, $"no user '{user}'; see 'storage s3 user ls'.");
 
+    private Task<S3UserInfo> SetSuspendedAsync(
+        GetS3UserRequest request,
+        bool isSuspended,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+                Describe(
+                    await _s3.Admin.SetSuspendedAsync(S3Fields.User(request.User), isSuspended, cancellation),
+                    withSecrets: false
+                ),
+            cancellation
+        );
+
     private static bool IsCreatedBy(S3User user, CreateS3UserRequest request) =>
         user.DisplayName == (request.DisplayName.Length > 0 ? request.DisplayName : request.Id)
         && user.Email == request.Email
@@ -265,6 +296,7 @@ public sealed class S3UserService
             Keys = { user.Keys.Select(pair => Describe(pair, withSecrets)) },
             FullId = user.FullId,
             Admin = user.IsAdministrator,
+            Suspended = user.IsSuspended,
         };
         if (user.Keys is [var first, ..])
         {
@@ -282,6 +314,27 @@ public sealed class S3UserService
         withSecret
             ? new() { AccessKey = pair.AccessKey, SecretKey = pair.SecretKey }
             : new() { AccessKey = pair.AccessKey };
+
+    private static S3KeyState Describe(KeyState key) =>
+        new()
+        {
+            AccessKey = key.AccessKey,
+            Active = key.IsActive,
+            Created = TextOf(key.Created),
+        };
+
+    private static S3IamIdentity Describe(AccountIdentity identity) =>
+        new()
+        {
+            Name = identity.Name,
+            Arn = identity.Arn,
+            Created = TextOf(identity.Created),
+            Keys = { identity.Keys.Select(Describe) },
+            TrustPolicy = identity.TrustPolicy,
+        };
+
+    private static string TextOf(DateTimeOffset time) =>
+        time.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture);
 
     private static S3BucketUsage Describe(S3Usage held, S3Activity done) =>
         new()

@@ -21,9 +21,9 @@ internal static class LeakCheck
         var data = new List<(long Pool, string Name)>();
         foreach (string name in cluster.Names(IndexPool))
         {
-            if (name == WorkLists.ObjectName)
+            if (name is WorkLists.ObjectName or Incarnations.ObjectName)
             {
-                index.Add(name); // it may name too many
+                index.Add(name); // both outlast what they name
             }
             else if (name.StartsWith("user.", StringComparison.Ordinal))
             {

@@ -38,16 +38,17 @@ internal sealed record RawClient(S3Gateway Gateway, string AccessKey = "", strin
         Succeeded(request, await SendAsync(request, body, headers));
 
     /// <summary>Sends an action of IAM or STS that has to succeed, with its parameters as <c>NAME=VALUE</c>.</summary>
-    internal async Task<WireAnswer> CallAsync(string service, string action, params string[] parameters)
+    internal async Task<WireAnswer> CallAsync(string service, string action, params string[] parameters) =>
+        Succeeded(action, await TryCallAsync(service, action, parameters));
+
+    /// <summary>The same for an action that may fail.</summary>
+    internal Task<WireAnswer> TryCallAsync(string service, string action, params string[] parameters)
     {
         IEnumerable<string> fields = parameters
             .Select(field => field.Split('=', 2))
             .Select(field => $"{field[0]}={Uri.EscapeDataString(field[1])}");
         string form = string.Join('&', fields.Prepend("Action=" + action));
-        return Succeeded(
-            action,
-            await SendAsync(service, "POST /", form, ["content-type: application/x-www-form-urlencoded"])
-        );
+        return SendAsync(service, "POST /", form, ["content-type: application/x-www-form-urlencoded"]);
     }
 
     /// <summary>A client with the credentials that an answer of IAM or STS holds.</summary>

@@ -1,0 +1,31 @@
+namespace Storage.S3.Users;
+
+/// <summary>An access key, without its secret.</summary>
+/// <param name="AccessKey">What requests name.</param>
+/// <param name="IsActive">False while its holder has deactivated it.</param>
+/// <param name="Created">When it was made; 1970 for a key of release 1.0.</param>
+public sealed record KeyState(string AccessKey, bool IsActive, DateTimeOffset Created);
+
+/// <summary>A user or role that an account has made in IAM.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Arn">Its name in policies.</param>
+/// <param name="Created">When it was made.</param>
+/// <param name="Keys">The keys of a user, the oldest first.</param>
+/// <param name="TrustPolicy">Who may assume a role, as JSON; empty for a user.</param>
+public sealed record AccountIdentity(
+    string Name,
+    string Arn,
+    DateTimeOffset Created,
+    IReadOnlyList<KeyState> Keys,
+    string TrustPolicy
+);
+
+/// <summary>Every way in which somebody can act for an account.</summary>
+/// <param name="Keys">The account's own keys.</param>
+/// <param name="Users">Its IAM users, in the order of their names.</param>
+/// <param name="Roles">Its roles; an administrator also has those that count for all buckets.</param>
+public sealed record AccountContents(
+    IReadOnlyList<KeyState> Keys,
+    IReadOnlyList<AccountIdentity> Users,
+    IReadOnlyList<AccountIdentity> Roles
+);
