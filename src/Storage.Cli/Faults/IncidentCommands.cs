@@ -64,7 +64,7 @@ internal static class IncidentCommands
                 {
                     File = path,
                     Bytes = bytes.Length,
-                    Daemons = { incident.Header.Daemons },
+                    Daemons = { incident.Recorded.Select(daemon => daemon.Name) },
                     Missing = { incident.Header.Missing },
                 };
                 string[] lines =
@@ -117,7 +117,10 @@ internal static class IncidentCommands
         }
 
         DateTime? day = null;
-        int width = story.Daemons.Append("cluster").Max(name => name.Length);
+        int width = story
+            .Daemons.Concat(story.Faults.Select(fault => fault.Subject))
+            .Append("cluster")
+            .Max(name => name.Length);
         foreach (StoryEvent one in story.Events)
         {
             DateTime time = TimeOf(one.UnixUs);
@@ -136,8 +139,11 @@ internal static class IncidentCommands
         yield return story.Faults.Count == 0 ? "The records point to no fault." : "The records point to these faults:";
         foreach (StoryFault fault in story.Faults)
         {
-            yield return $"{TimeOf(fault.UnixUs):HH:mm:ss.fff}  {fault.Subject.PadRight(width)}  {fault.Kind}"
-                + $"{(fault.Peer.Length > 0 ? $" towards {fault.Peer}" : "")} for {fault.Seconds:0.0} s";
+            yield return $"{TimeOf(fault.UnixUs):HH:mm:ss.fff}  {fault.Subject.PadRight(width)}  "
+                + (fault.Kind == StoryTeller.PowerCutKind ? "lost power" : fault.Kind)
+                + (fault.Peer.Length > 0 ? $" towards {fault.Peer}" : "")
+                + $" for {fault.Seconds:0.0} s{(fault.Lasts ? " so far" : "")}"
+                + (fault.Daemons.Count > 0 ? $" ({string.Join(", ", fault.Daemons)})" : "");
         }
     }
 

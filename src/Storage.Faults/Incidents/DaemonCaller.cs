@@ -10,16 +10,25 @@ using Storage.Security;
 
 namespace Storage.Faults.Incidents;
 
-/// <summary>Asks daemons' web servers for their evidence, under the command's identity.</summary>
-internal sealed class DaemonCaller : IDisposable
+/// <summary>Asks daemons for their evidence, with one time limit.</summary>
+internal interface IDaemonCaller : IDisposable
 {
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(12);
+    /// <summary>Asks one daemon.</summary>
+    /// <param name="web">HOST:PORT of its web server.</param>
+    /// <param name="query">What follows the question mark.</param>
+    /// <param name="cancellation">Ends the call.</param>
+    /// <returns>Its answer, or else why there is none.</returns>
+    Task<(DaemonAnswer? Answer, string Problem)> AskAsync(string web, string query, CancellationToken cancellation);
+}
 
+/// <summary>Asks daemons' web servers for their evidence, under the command's identity.</summary>
+internal sealed class DaemonCaller : IDaemonCaller
+{
     private readonly HttpClient _http;
     private readonly string[] _schemes;
     private readonly string _fsid;
 
-    public DaemonCaller(ClusterFile cluster)
+    public DaemonCaller(ClusterFile cluster, TimeSpan patience)
     {
         // The certificate is not renewed first, as for other commands: that would need a quorum.
         IdentityFolder? identity = cluster.HasIdentity ? new IdentityFolder(cluster.Folder) : null;
@@ -27,7 +36,7 @@ internal sealed class DaemonCaller : IDisposable
         {
             UseProxy = false,
             AllowAutoRedirect = false,
-            ConnectTimeout = s_patience / 2,
+            ConnectTimeout = patience / 2,
         };
         if (identity?.Current is { } own)
         {
@@ -35,11 +44,7 @@ internal sealed class DaemonCaller : IDisposable
             handler.SslOptions.RemoteCertificateValidationCallback = (_, shown, _, errors) => IsDaemon(shown, errors);
         }
 
-        _http = new HttpClient(handler)
-        {
-            Timeout = s_patience,
-            MaxResponseContentBufferSize = IncidentFile.LongestPart,
-        };
+        _http = new HttpClient(handler) { Timeout = patience, MaxResponseContentBufferSize = IncidentFile.LongestPart };
         _schemes =
             identity?.Current is null ? ["http"]
             : identity.AllowsPlain ? ["https", "http"]
@@ -47,11 +52,7 @@ internal sealed class DaemonCaller : IDisposable
         _fsid = cluster.Fsid.ToString();
     }
 
-    /// <summary>Asks one daemon.</summary>
-    /// <param name="web">HOST:PORT of its web server.</param>
-    /// <param name="query">What follows the question mark.</param>
-    /// <param name="cancellation">Ends the call.</param>
-    /// <returns>Its answer, or else why there is none.</returns>
+    /// <inheritdoc/>
     public async Task<(DaemonAnswer? Answer, string Problem)> AskAsync(
         string web,
         string query,
@@ -67,7 +68,11 @@ internal sealed class DaemonCaller : IDisposable
             }
             catch (Exception e) when (e is HttpRequestException or InvalidProtocolBufferException or UriFormatException)
             {
-                problem = $"{web}: {e.GetBaseException().Message}";
+                // A daemon under TLS also fails the second attempt, in plain text, which must not hide the reason.
+                problem = string.Join(
+                    "; ",
+                    ((string[])[problem, $"{web}: {e.GetBaseException().Message}"]).Except([""])
+                );
             }
             catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
             {

@@ -40,24 +40,38 @@ internal enum FoundKind
 
 /// <summary>A fault of an incident, from <paramref name="Start"/> to <paramref name="End"/> in Unix microseconds.
 /// <paramref name="Peer"/> is the OSD that did not hear the subject.</summary>
-internal sealed record FoundFault(FoundKind Kind, string Subject, long Start, long End, string Peer = "");
+internal sealed record FoundFault(FoundKind Kind, string Subject, long Start, long End, string Peer = "")
+{
+    /// <summary>Until when it explains other symptoms. A restarted OSD is silent until it is up.</summary>
+    public long Explains { get; init; } = End;
+}
 
 /// <summary>Infers faults from their symptoms. Daemons do not know what has hit them, so this is a best guess.
 /// </summary>
 internal sealed class FaultFinder
 {
     private const long Second = Incident.Second;
+    private const long LongestStart = 300 * Second;
     private const long SlowCommitMicroseconds = 50_000;
 
     private static readonly uint s_noSpace = new NameCodes<RarePath>()[(int)RarePath.NoSpace];
 
     private readonly Dictionary<string, List<FlightRecord>> _records;
     private readonly Dictionary<string, List<FoundFault>> _found = [];
+    private readonly List<(string Daemon, FlightRecord Record)> _changes;
+    private readonly Dictionary<string, long[]> _ups;
+    private readonly int _monitorsOfMap;
     private readonly long _end;
 
     private FaultFinder(Incident incident)
     {
-        _records = incident.Daemons.ToDictionary(daemon => daemon.Name, Incident.RecordsOf);
+        _records = incident.Recorded.ToDictionary(daemon => daemon.Name, Incident.RecordsOf);
+        _changes = incident.MapChanges();
+        _ups = _changes
+            .Where(change => change.Record.Kind == FlightKind.OsdUp)
+            .GroupBy(change => $"osd.{change.Record.A}", change => change.Record.UnixMicroseconds)
+            .ToDictionary(times => times.Key, times => times.ToArray());
+        _monitorsOfMap = incident.Header.Map?.Monitors.Count ?? 0;
         _end = incident.Header.SavedUnixUs;
     }
 
@@ -66,15 +80,14 @@ internal sealed class FaultFinder
     {
         // The order matters: a symptom is put down to the network only if no dead or paused daemon explains it.
         var finder = new FaultFinder(incident);
-        List<(string Daemon, FlightRecord Record)> changes = incident.MapChanges();
-        foreach (DaemonEvidence daemon in incident.Daemons)
+        foreach (DaemonEvidence daemon in incident.Recorded)
         {
             finder.FindEnds(daemon);
         }
 
-        finder.FindSilences(changes);
+        finder.FindSilences();
         finder.FindLonelyMonitors();
-        finder.FindMapFaults(changes);
+        finder.FindMapFaults();
         finder.FindDiskFaults();
 
         // One slow second is usual when an OSD starts or its PGs peer.
@@ -124,18 +137,23 @@ internal sealed class FaultFinder
             };
             if (end is { } kind)
             {
-                Add(kind, daemon.Name, time, i + 1 < records.Count ? records[i + 1].UnixMicroseconds : _end);
+                long back = Math.Max(time, i + 1 < records.Count ? records[i + 1].UnixMicroseconds : _end);
+                long serves = daemon.Name.StartsWith("osd.", StringComparison.Ordinal)
+                    ? Math.Min(NextUp(daemon.Name, back - Second) ?? long.MaxValue, back + LongestStart)
+                    : back;
+                Of(daemon.Name)
+                    .Add(new FoundFault(kind, daemon.Name, time, back) { Explains = Math.Max(back, serves) });
             }
         }
     }
 
-    private void FindSilences(List<(string Daemon, FlightRecord Record)> changes)
+    private void FindSilences()
     {
         // A silence ends when its reporter hears the OSD again, or when the OSD is up again.
         IEnumerable<(string Daemon, FlightRecord Record)> events = _records
             .SelectMany(daemon => daemon.Value.Select(one => (Daemon: daemon.Key, Record: one)))
             .Where(e => e.Record is { Kind: FlightKind.PeerReported, B: 0 } or { Kind: FlightKind.PeerHeard })
-            .Concat(changes.Where(change => change.Record.Kind == FlightKind.OsdUp))
+            .Concat(_changes.Where(change => change.Record.Kind == FlightKind.OsdUp))
             .OrderBy(e => e.Record.UnixMicroseconds);
         Dictionary<long, Dictionary<string, FlightRecord>> open = [];
         foreach ((string daemon, FlightRecord one) in events)
@@ -152,7 +170,7 @@ internal sealed class FaultFinder
             {
                 if (reports.Remove(reporter, out FlightRecord report))
                 {
-                    AddSilence(reporter, report, one.UnixMicroseconds);
+                    AddSilence(reporter, report, one.UnixMicroseconds, isHeardAgain: one.Kind == FlightKind.PeerHeard);
                 }
             }
         }
@@ -169,7 +187,7 @@ internal sealed class FaultFinder
         }
     }
 
-    private void AddSilence(string reporter, FlightRecord report, long end)
+    private void AddSilence(string reporter, FlightRecord report, long end, bool isHeardAgain = false)
     {
         string silent = $"osd.{report.A}";
         long reported = report.UnixMicroseconds,
@@ -179,10 +197,10 @@ internal sealed class FaultFinder
             return;
         }
 
-        if (!_records.ContainsKey(silent))
+        if (!_records.ContainsKey(silent) && !isHeardAgain)
         {
             // Its machine could not be reached for the incident either.
-            AddOrExtend(FoundKind.Crash, silent, start, end);
+            AddOrExtend(FoundKind.Crash, silent, start, NextUp(silent, reported) ?? _end);
         }
         else if (HasLostMonitors(silent, start, reported))
         {
@@ -197,7 +215,7 @@ internal sealed class FaultFinder
     // An OSD that only changes to another monitor has one again by the time at which it is reported.
     private bool HasLostMonitors(string osd, long start, long reported)
     {
-        List<FlightRecord> records = _records[osd];
+        List<FlightRecord> records = _records.GetValueOrDefault(osd) ?? [];
         int low = 0,
             high = records.Count;
         while (low < high)
@@ -221,6 +239,7 @@ internal sealed class FaultFinder
         [
             .. _records.Keys.Where(name => name.StartsWith("mon.", StringComparison.Ordinal)).Take(MostMonitors),
         ];
+        int unknown = Math.Max(0, _monitorsOfMap - monitors.Length); // without records, so they may have been away
         foreach (string monitor in monitors)
         {
             long? since = null;
@@ -236,7 +255,7 @@ internal sealed class FaultFinder
                     since is { } start
                     && end - start > 3 * Second
                     && !IsAway(monitor, start, end)
-                    && monitors.Count(other => IsAway(other, start, end)) * 2 < monitors.Length
+                    && (monitors.Count(other => IsAway(other, start, end)) + unknown) * 2 < monitors.Length + unknown
                 )
                 {
                     Add(FoundKind.Isolation, monitor, start - Second, end);
@@ -247,10 +266,10 @@ internal sealed class FaultFinder
         }
     }
 
-    private void FindMapFaults(List<(string Daemon, FlightRecord Record)> changes)
+    private void FindMapFaults()
     {
         Dictionary<long, FlightRecord> lowered = [];
-        foreach ((_, FlightRecord one) in changes)
+        foreach ((_, FlightRecord one) in _changes)
         {
             long time = one.UnixMicroseconds;
             string osd = $"osd.{one.A}";
@@ -258,8 +277,13 @@ internal sealed class FaultFinder
             {
                 case FlightKind.OsdDown
                     when one.B == 0
-                        && !Newest(osd).Any(fault => fault.Start <= time && fault.End >= time - (2 * Second)):
-                    Add(_records.ContainsKey(osd) ? FoundKind.MarkDown : FoundKind.Crash, osd, time, time + Second);
+                        && !Newest(osd).Any(fault => fault.Start <= time && fault.Explains >= time - (2 * Second)):
+                    Add(
+                        _records.ContainsKey(osd) ? FoundKind.MarkDown : FoundKind.Crash,
+                        osd,
+                        time,
+                        NextUp(osd, time) ?? _end
+                    );
                     break;
                 case FlightKind.OsdWeight:
                     if (lowered.Remove(one.A, out FlightRecord before))
@@ -318,6 +342,14 @@ internal sealed class FaultFinder
         }
     }
 
+    private long? NextUp(string osd, long from)
+    {
+        long[] times = _ups.GetValueOrDefault(osd) ?? [];
+        int found = Array.BinarySearch(times, from),
+            next = found < 0 ? ~found : found;
+        return next < times.Length ? times[next] : null;
+    }
+
     private List<FoundFault> Of(string subject) => _found.GetValueOrDefault(subject) ?? (_found[subject] = []);
 
     // Searches go through a bounded number of faults, so that no file makes them take quadratic time.
@@ -325,7 +357,7 @@ internal sealed class FaultFinder
 
     private bool IsAway(string daemon, long from, long until) =>
         Newest(daemon)
-            .Any(fault => fault.Kind <= FoundKind.Pause && fault.Start <= until && fault.End >= from + Second);
+            .Any(fault => fault.Kind <= FoundKind.Pause && fault.Start <= until && fault.Explains >= from + Second);
 
     private void Add(FoundKind kind, string subject, long start, long end, string peer = "") =>
         Of(subject).Add(new FoundFault(kind, subject, start, Math.Max(start, end), peer));
@@ -335,7 +367,7 @@ internal sealed class FaultFinder
         List<FoundFault> faults = Of(subject);
         if (faults is [.., var last] && last.Kind == kind && start <= last.End + (2 * Second) && end >= last.Start)
         {
-            faults[^1] = last with { Start = Math.Min(last.Start, start), End = Math.Max(last.End, end) };
+            faults[^1] = new FoundFault(kind, subject, Math.Min(last.Start, start), Math.Max(last.End, end));
         }
         else
         {

@@ -11,6 +11,9 @@ public sealed record Incident(IncidentHeader Header, IReadOnlyList<DaemonEvidenc
     /// <summary>A second, in the unit of all times in an incident.</summary>
     internal const long Second = 1_000_000;
 
+    /// <summary>The daemons whose flight records it has. Of others it may have a log, or only an error.</summary>
+    public IEnumerable<DaemonEvidence> Recorded => Daemons.Where(daemon => daemon.Answered || !daemon.Records.IsEmpty);
+
     /// <summary>A daemon's flight records, with times by the clock of the machine that saved the incident.</summary>
     internal static List<FlightRecord> RecordsOf(DaemonEvidence daemon) =>
         [

@@ -13,8 +13,9 @@ using Storage.Rpc.Admin;
 namespace Storage.Faults.Incidents;
 
 /// <summary>
-/// Gathers an incident. Each daemon is asked itself. For one that does not answer, its folder is read if it is on this
-/// machine, and else another daemon of its machine is asked. Only health and the cluster's log need a quorum.
+/// Gathers an incident. Each daemon is asked itself, and once more with more patience. For one that does not answer,
+/// its folder is read if it is on this machine, and else another daemon of its machine is asked. Only health and the
+/// cluster's log need a quorum.
 /// </summary>
 /// <param name="cluster">The cluster.</param>
 /// <param name="period">How far back the incident goes.</param>
@@ -24,10 +25,17 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
     private const int AtOnce = 32;
     private const string NoRoom = "the file has no room for it; choose a shorter time with --since";
 
+    // Incidents are saved while the cluster is in trouble, so a daemon that is slow to answer is the usual case.
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_lastPatience = TimeSpan.FromSeconds(30);
+
     private readonly List<Source> _sources = [];
     private readonly HashSet<string> _known = []; // names and addresses of the sources
     private readonly IncidentHeader _header = new() { Fsid = cluster.Fsid.ToString(), Build = ProgramBuild.Own };
     private long _room = IncidentFile.MostBytes - IncidentFile.LongestPart;
+
+    /// <summary>Makes what calls the daemons, with a time limit.</summary>
+    internal Func<TimeSpan, IDaemonCaller> NewCaller { get; init; } = patience => new DaemonCaller(cluster, patience);
 
     private string Query => $"seconds={(long)period.TotalSeconds}{(withLogs ? "&logs" : "")}";
 
@@ -37,20 +45,23 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
     {
         _header.SavedUnixUs = FlightRecord.Now;
         _header.SinceUnixUs = _header.SavedUnixUs - (long)period.TotalMicroseconds;
-        using var caller = new DaemonCaller(cluster);
+        using IDaemonCaller caller = NewCaller(s_patience),
+            patient = NewCaller(s_lastPatience);
         Task<string?> quorum = AskQuorumAsync(cancellation);
         AddOwnDaemons();
 
         // These first ones tell of the others.
         Source[] first = [.. _sources];
-        await ForEachAsync(first, source => AskAsync(caller, source, "&cluster", cancellation), cancellation);
+        await AskAllAsync(caller, first, "&cluster");
+        if (!first.Any(source => source.Answer?.Map is not null))
+        {
+            await AskAllAsync(patient, first, "&cluster");
+        }
+
         Learn([.. first.Select(source => source.Answer).OfType<DaemonAnswer>()]);
-        await ForEachAsync(
-            _sources.Skip(first.Length),
-            source => AskAsync(caller, source, "", cancellation),
-            cancellation
-        );
-        await ForEachAsync(_sources, source => CompleteAsync(caller, source, cancellation), cancellation);
+        await AskAllAsync(caller, _sources.Skip(first.Length), "");
+        await AskAllAsync(patient, _sources.Where(source => source.Attempts < 2), "");
+        await ForEachAsync(_sources, source => CompleteAsync(patient, source, cancellation), cancellation);
 
         List<DaemonEvidence> daemons = [];
         _header.Missing.Add(await quorum is { } lack ? [lack] : Array.Empty<string>());
@@ -61,12 +72,9 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
                 evidence.Name = source.Daemon.Name;
                 daemons.Add(evidence);
                 _header.Daemons.Add(evidence.Name);
-                _header.Missing.Add(evidence.Problems.Select(problem => $"{evidence.Name}: {problem}"));
             }
-            else
-            {
-                _header.Missing.Add($"{source.Daemon.Name}: {source.Problem}");
-            }
+
+            _header.Missing.Add(source.Lacks().Select(lack => $"{source.Daemon.Name}: {lack}"));
         }
 
         return daemons.Count > 0
@@ -74,6 +82,13 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
             : throw new OperatorException(
                 $"no daemon has given its records ({string.Join("; ", _header.Missing.TakeLast(3))}). Run this command "
                     + "as root on a node, where it also reads the files of daemons that do not run."
+            );
+
+        Task AskAllAsync(IDaemonCaller by, IEnumerable<Source> sources, string more) =>
+            ForEachAsync(
+                [.. sources.Where(source => source.Answer is null)],
+                source => AskAsync(by, source, more, cancellation),
+                cancellation
             );
     }
 
@@ -154,30 +169,27 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
         }
     }
 
-    private async Task AskAsync(DaemonCaller caller, Source source, string more, CancellationToken cancellation)
+    private async Task AskAsync(IDaemonCaller caller, Source source, string more, CancellationToken cancellation)
     {
         // The port of a daemon that has ended may be somebody else's by now.
         if (source.Daemon.Web.Length > 0 && source.Process is not { Pid: null })
         {
+            source.Attempts++;
             (source.Answer, source.Problem) = await caller.AskAsync(source.Daemon.Web, Query + more, cancellation);
             Keep(source, source.Answer?.Evidence);
         }
     }
 
-    private async Task CompleteAsync(DaemonCaller caller, Source source, CancellationToken cancellation)
+    private async Task CompleteAsync(IDaemonCaller caller, Source source, CancellationToken cancellation)
     {
         if (source.Process is { } process && (source.Evidence is null || (withLogs && process.Unit is not null)))
         {
             var files = new EvidenceSource(process.Folder, withLogs ? () => ReadLog(process) : null);
             DaemonEvidence read = await files.ReadAsync(_header.SinceUnixUs, cancellation);
             read.Host = source.Daemon.Machine;
-            if (source.Evidence is null && read.Records.IsEmpty && read.Log.Count == 0)
+            if (source.Evidence is null)
             {
-                source.Problem = read.Problems.FirstOrDefault("it has left no records");
-            }
-            else if (source.Evidence is null)
-            {
-                Keep(source, read);
+                KeepFiles(source, read, "in its folder");
             }
             else if (read.Log.Count > 0)
             {
@@ -191,8 +203,22 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
         else if (source is { Evidence: null, Problem: not NoRoom } && FindNeighbour(source) is { } neighbour)
         {
             string query = $"{Query}&folder={Uri.EscapeDataString(source.Daemon.Folder)}";
-            Keep(source, (await caller.AskAsync(neighbour.Daemon.Web, query, cancellation)).Answer?.Evidence);
+            (DaemonAnswer? answer, string problem) = await caller.AskAsync(neighbour.Daemon.Web, query, cancellation);
+            DaemonEvidence read = answer?.Evidence ?? new DaemonEvidence { Problems = { problem } };
+            KeepFiles(source, read, $"through {neighbour.Daemon.Name}");
         }
+    }
+
+    // Why the daemon itself has not answered stays the first reason, whatever goes wrong with its files.
+    private void KeepFiles(Source source, DaemonEvidence read, string place)
+    {
+        if (read.Records.IsEmpty)
+        {
+            source.Problem += $"; {place}: {read.Problems.FirstOrDefault("it has left no records")}";
+            read.Problems.Clear();
+        }
+
+        Keep(source, read.Records.IsEmpty && read.Log.Count == 0 ? null : read);
     }
 
     // On an installed node, a daemon may read only the folders of daemons that have its user.
@@ -246,7 +272,7 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
         try
         {
             using AdminClient admin = await Task.Run(
-                () => cluster.ConnectAdmin(new AdminClientOptions { Timeout = TimeSpan.FromSeconds(4) }),
+                () => cluster.ConnectAdmin(new AdminClientOptions { Timeout = s_lastPatience }),
                 cancellation
             );
             HealthReply health = await admin.HealthAsync(new HealthRequest(), cancellationToken: cancellation);
@@ -285,7 +311,15 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
 
         public DaemonEvidence? Evidence { get; set; }
 
-        /// <summary>Why there is no evidence.</summary>
-        public string Problem { get; set; } = "the address of its web server is not known";
+        /// <summary>How often the daemon itself was asked.</summary>
+        public int Attempts { get; set; }
+
+        /// <summary>Why there are no records.</summary>
+        public string Problem { get; set; } =
+            process is { Pid: null } ? "it does not run" : "the address of its web server is not known";
+
+        /// <summary>What the incident lacks of this daemon, each with the reason.</summary>
+        public IEnumerable<string> Lacks() =>
+            Evidence is { } some && (some.Answered || !some.Records.IsEmpty) ? some.Problems : [Problem];
     }
 }

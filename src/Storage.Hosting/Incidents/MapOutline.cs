@@ -22,6 +22,7 @@ public sealed partial class MapOutline
                     Up = osd.IsUp,
                     Weight = (double)osd.Weight / OsdInfo.FullWeight,
                     Address = osd.Address.IsNone ? "" : osd.Address.ToString(),
+                    Host = map.Crush.GetFailureDomain(osd.Id.Value, "host") ?? "",
                 }),
             },
             Pools =

@@ -26,6 +26,62 @@ public sealed class IncidentTests
     }
 
     [Fact]
+    public void APowerCutOfAllHostsIsOneFaultForEachAndOneForAnOsdThatStaysAway()
+    {
+        // The monitor is back first. It marks the OSDs down while they mount, and the first that is up misses the rest.
+        Incident incident = Of(
+            On(
+                "a",
+                Daemon("mon.a", [.. Cut(20, 50), Change(55, FlightKind.OsdDown, 1), Change(80, FlightKind.OsdUp, 1)])
+            ),
+            On("a", Daemon("osd.0", [.. Cut(5, 51), At(70, FlightKind.PeerReported, 1, 0, 6000)])),
+            On("b", Daemon("osd.1", Cut(18, 52))),
+            On("b", new DaemonEvidence(Daemon("osd.2", At(19, FlightKind.Alive))) { Answered = false })
+        );
+
+        IncidentStory story = StoryTeller.Tell(incident, isComplete: false);
+        Assert.Equal(["power_cut b 19 33", "crash osd.2 19 81", "power_cut a 20 30"], Faults(story));
+        Assert.Equal([false, true, false], story.Faults.Select(fault => fault.Lasts));
+        Assert.Equal(["osd.1", "osd.2"], story.Faults[0].Daemons);
+        Assert.DoesNotContain(story.Events, one => one.Kind == "vanished");
+        Assert.Equal(4, FaultFinder.Find(incident).Count(fault => fault.Kind == FoundKind.Crash)); // for the simulator
+    }
+
+    [Fact]
+    public void DaemonsThatDieWhileAnotherOfTheirHostRunsHaveCrashed()
+    {
+        Incident incident = Of(
+            On("a", Daemon("osd.0", Cut(10, 20))),
+            On("a", Daemon("osd.1", Cut(11, 20))),
+            On("a", Daemon("osd.2", At(1, FlightKind.Alive)))
+        );
+        Assert.Equal(["crash osd.0 10 10", "crash osd.1 11 9"], Faults(StoryTeller.Tell(incident, false)));
+    }
+
+    [Theory]
+    [InlineData("b", "power_cut b 31 69")]
+    [InlineData("c", "crash osd.1 30 70|crash osd.2 31 69")]
+    public void OsdsWithoutRecordsAreAwayUntilTheMapHasThemUp(string secondHost, string expected)
+    {
+        Incident incident = Of(
+            On("a", Daemon("mon.a", Change(30, FlightKind.OsdDown, 1), Change(31, FlightKind.OsdDown, 2))),
+            new DaemonEvidence { Name = "osd.1", Problems = { "its flight records cannot be read" } }
+        );
+        incident.Header.Map = new MapOutline
+        {
+            Osds =
+            {
+                new OsdOutline { Id = 1, Host = "b" },
+                new OsdOutline { Id = 2, Host = secondHost },
+            },
+        };
+
+        IncidentStory story = StoryTeller.Tell(incident, false);
+        Assert.Equal(expected.Split('|'), Faults(story));
+        Assert.Equal(["mon.a"], story.Daemons);
+    }
+
+    [Fact]
     public void ASilenceIsPutDownToThePauseThatExplainsIt()
     {
         Incident incident = Of(
@@ -165,7 +221,7 @@ public sealed class IncidentTests
                 );
             Incident incident = Of([
                 .. ((string[])["mon.a", "mon.", "osd.0", "osd.1", "osd.x", "s3.0"]).Select(name =>
-                    Daemon(name, [.. Enumerable.Range(0, 30).Select(Draw)])
+                    On($"host{name.Length % 2}", Daemon(name, [.. Enumerable.Range(0, 30).Select(Draw)]))
                 ),
             ]);
             Assert.NotEmpty(StoryTeller.Tell(incident, isComplete: seed % 2 == 0).Events);
@@ -223,6 +279,17 @@ public sealed class IncidentTests
             Name = name,
             Answered = true,
             Records = ByteString.CopyFrom(FlightFile.Encode(records)),
+        };
+
+    private static DaemonEvidence On(string host, DaemonEvidence daemon) => new(daemon) { Host = host };
+
+    private static FlightRecord[] Cut(double last, double back) =>
+        [At(last, FlightKind.Alive), At(back, FlightKind.Started)];
+
+    private static FlightRecord Change(double second, FlightKind kind, long osd) =>
+        At(second, kind, osd) with
+        {
+            Epoch = (uint)second,
         };
 
     private static FlightRecord At(double second, FlightKind kind, long a = 0, long b = 0, long c = 0) =>
