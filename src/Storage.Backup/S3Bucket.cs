@@ -292,6 +292,8 @@ public sealed class S3Bucket : IBucket, IDisposable
         {
             { Status: > 0 } => $"the store answers {error.Status} {error.Code}",
             { IsTransient: true } => "the store does not answer",
+            { IsUntrusted: true } => "the store's certificate is not trusted; an operator can name its authority in "
+                + "SSL_CERT_FILE, for the gateways too",
             _ => "the store cannot be used, or the object was replaced meanwhile",
         };
 }

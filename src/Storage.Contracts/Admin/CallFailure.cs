@@ -62,10 +62,19 @@ internal static class CallFailure
         RpcException Fail(StatusCode code, string text) => new(new Status(code, text, e), e.Trailers, text);
     }
 
-    /// <summary>The last failure, when other monitors failed before.</summary>
-    public static RpcException AfterAll(RpcException last, int tried)
+    /// <summary>The last failure, in the words of all. A monitor that has answered or has shown its certificate comes
+    /// first, because it tells more than one that is out of reach.</summary>
+    /// <param name="failures">What <see cref="Explain"/> made of each attempt, in their order.</param>
+    public static RpcException AfterAll(IReadOnlyList<RpcException> failures)
     {
-        string text = $"{last.Status.Detail} ({tried} monitors tried)";
+        RpcException last = failures[^1];
+        IEnumerable<string> details = failures.Reverse().OrderBy(IsOutOfReach).Select(one => one.Status.Detail);
+        string text = $"{string.Join("; ", details.Distinct())} ({failures.Count} monitors tried)";
         return new RpcException(new Status(last.StatusCode, text, last), last.Trailers, text);
     }
+
+    private static bool IsOutOfReach(RpcException explained) =>
+        explained.Status.DebugException is RpcException cause
+        && cause.Status.DebugException
+            is not HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError };
 }

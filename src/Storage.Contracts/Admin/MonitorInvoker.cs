@@ -107,6 +107,7 @@ internal sealed class MonitorInvoker(MonitorChannels monitors) : CallInvoker
     )
     {
         int first = await monitors.ChooseAsync(options.Deadline, options.CancellationToken).ConfigureAwait(false);
+        List<RpcException>? earlier = null;
         for (int tried = 1; ; tried++)
         {
             int index = (first + tried - 1) % monitors.Count;
@@ -129,10 +130,12 @@ internal sealed class MonitorInvoker(MonitorChannels monitors) : CallInvoker
 
                 if (!mayGoOn || tried == monitors.Count)
                 {
-                    throw failure is RpcException last && tried > 1 && !CallFailure.IsAnswer(e)
-                        ? CallFailure.AfterAll(last, tried)
+                    throw failure is RpcException last && earlier is not null && !CallFailure.IsAnswer(e)
+                        ? CallFailure.AfterAll([.. earlier, last])
                         : failure;
                 }
+
+                (earlier ??= []).Add((RpcException)failure);
             }
         }
     }

@@ -14,6 +14,9 @@ public sealed class StoreException(string message, Exception? inner = null) : IO
     /// <summary>Whether the same request may succeed later. The client has already repeated it.</summary>
     public bool IsTransient { get; init; }
 
+    /// <summary>Whether this machine does not trust the store's certificate.</summary>
+    public bool IsUntrusted { get; init; }
+
     /// <summary>Whether the bucket exists, and the object or document does not.</summary>
     public bool IsNotFound => Status == 404 && Code != "NoSuchBucket";
 

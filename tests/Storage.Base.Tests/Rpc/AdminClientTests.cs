@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Grpc.Core;
 using Storage.Rpc.Admin;
+using Storage.Tests.Kit.Stores;
 using Xunit;
 
 namespace Storage.Rpc.Tests;
@@ -29,6 +30,19 @@ public class AdminClientTests
         RpcException e = await Fails(StatusCode.Unavailable, admin.OsdOutAsync(new OsdIdsRequest()));
         Assert.StartsWith($"cannot connect to {last}: ", e.Status.Detail, StringComparison.Ordinal);
         Assert.EndsWith("(2 monitors tried)", e.Status.Detail, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task AMonitorWithAnotherAuthorityIsNamedBeforeOneThatIsOutOfReach()
+    {
+        using var stranger = new UntrustedServer();
+        string last = Dead();
+        using var admin = new AdminClient([$"https://{stranger.Address}", last]);
+        RpcException e = await Fails(StatusCode.Unavailable, admin.OsdOutAsync(new OsdIdsRequest()));
+        Assert.Matches(
+            $"^cannot connect to {stranger.Address}: .*certificate.*; cannot connect to {last}",
+            e.Status.Detail
+        );
     }
 
     [Fact]

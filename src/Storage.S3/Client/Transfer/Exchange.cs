@@ -24,7 +24,10 @@ internal sealed class Exchange(HttpResponseMessage message, StallTimer stall, st
             HttpRequestException { InnerException: AuthenticationException cause } => new(
                 $"{store} is not trusted: {cause.Message} SSL_CERT_FILE can name its certificate authority.",
                 error
-            ),
+            )
+            {
+                IsUntrusted = true,
+            },
             HttpRequestException or IOException => new(
                 $"the connection to {store} failed: {error.GetBaseException().Message}",
                 error
