@@ -28,6 +28,10 @@ public static class VolumeObjects
     /// <summary>How the names of the lists of what gateways have open begin; the gateway's name follows.</summary>
     public const string OpenedPrefix = "volume_opened.";
 
+    /// <summary>The object in which gateways note what they have counted; the pool of buckets' indexes has one too.
+    /// </summary>
+    public const string UsageLedger = "usage_ledger";
+
     private const int IdLength = 16;
 
     // ContainsAnyInRange would box its bounds for each operation, until the runtime finds the time to optimize it.

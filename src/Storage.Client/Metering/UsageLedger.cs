@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Text;
+using Storage.Cluster;
 using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Wire;
@@ -47,7 +48,7 @@ public readonly record struct UsageKey(long Hour, string Kind, string Owner, str
 [Experimental(NoPromise.Id)]
 public sealed class UsageLedger(IObjectClient client, string writer)
 {
-    internal const string ObjectName = "usage_ledger";
+    internal const string ObjectName = VolumeObjects.UsageLedger;
 
     private const byte FormatVersion = 1;
     private const int WrittenAtOnce = 500;

@@ -181,6 +181,7 @@ internal sealed partial class ClientGate(
             bytes += piece.Length;
         }
 
+        bool isOfUser = state.Map is { } map && !Housekeeping.Includes(operation, map);
         if (result is not (ResultCode.WrongPrimary or ResultCode.NoSuchPool or ResultCode.Moved) && !operation.IsMover)
         {
             LatencyBuckets latencies =
@@ -189,7 +190,11 @@ internal sealed partial class ClientGate(
                 : state.Counters.ReadLatency;
             TimeSpan took = state.Now - operation.Arrived;
             latencies.Add(took);
-            state.Counters.Count(operation, bytes, took);
+            if (isOfUser)
+            {
+                state.Counters.Count(operation, bytes, took);
+            }
+
             if (result == ResultCode.Ok && version != PgVersion.Zero)
             {
                 LargeWrites.OnServed(operation, took);
@@ -201,7 +206,7 @@ internal sealed partial class ClientGate(
             work.OnClientAnswered(operation.Arrived);
         }
 
-        if (result == ResultCode.Ok && state.IsRunning)
+        if (result == ResultCode.Ok && state.IsRunning && isOfUser)
         {
             tiers.OnServed(operation, bytes);
         }

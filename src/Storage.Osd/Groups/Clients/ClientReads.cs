@@ -159,7 +159,7 @@ internal sealed class ClientReads
         read.Queued?.Start();
         read.Queued = null;
         operation.HoldForAnswer((int)read.Bytes);
-        _host.Counters.Reads++;
+        _host.Counters.Reads += Housekeeping.Includes(operation, _state.Map) ? 0 : 1;
         FinishRead(read);
     }
 
@@ -291,7 +291,7 @@ internal sealed class ClientReads
             return;
         }
 
-        _host.Counters.ReadBytes += read.Bytes;
+        _host.Counters.ReadBytes += Housekeeping.Includes(operation, _state.Map) ? 0 : read.Bytes;
         _replication.Answer(
             operation,
             read.Result,

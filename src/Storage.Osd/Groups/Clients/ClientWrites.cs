@@ -272,8 +272,12 @@ internal sealed class ClientWrites
 
         _store.Erasure?.Cache.OnWritten(write, _state.Layout!);
         _state.Begun.ClientWrites++;
-        _host.Counters.Writes++;
-        _host.Counters.WriteBytes += operation.Data.Length;
+        if (!Housekeeping.Includes(operation, _state.Map))
+        {
+            _host.Counters.Writes++;
+            _host.Counters.WriteBytes += operation.Data.Length;
+        }
+
         return true;
     }
 

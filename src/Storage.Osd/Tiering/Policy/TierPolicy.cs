@@ -63,11 +63,11 @@ internal sealed class TierPolicy
     /// <summary>What the monitors are told, by pool.</summary>
     public Dictionary<long, TierStatistics> Statistics() => _report.Statistics();
 
-    /// <summary>An operation has succeeded, with so many bytes of data in it and in its answer.</summary>
+    /// <summary>A user's operation has succeeded, with so many bytes of data in it and in its answer.</summary>
     public void OnServed(ClientOperation operation, int bytes)
     {
         if (
-            (operation.Flags & (OperationFlags.Background | OperationFlags.Mover)) == 0
+            (operation.Flags & OperationFlags.Background) == 0
             && operation.Object.Name.Length > 0
             && _state.Map!.FindPool(operation.Pool) is { } pool
         )
