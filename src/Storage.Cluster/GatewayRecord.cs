@@ -44,7 +44,7 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
     /// <summary>Whether it runs.</summary>
     public GatewayState State { get; init; }
 
-    /// <summary>When it entered <see cref="State"/>, in milliseconds since 1970 UTC.</summary>
+    /// <summary>When it entered <see cref="State"/> or was restarted, in milliseconds since 1970 UTC.</summary>
     public long SinceUnixMilliseconds { get; init; }
 
     /// <summary>Tells one run of the process from the others.</summary>

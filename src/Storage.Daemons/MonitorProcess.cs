@@ -72,6 +72,7 @@ public sealed class MonitorProcess(
                     options with
                     {
                         Label = context.Label,
+                        IsOnInstalledNode = context.Home.Node is not null && DaemonUser.AreUsedIn(context.Home.Folder),
                         Place =
                             $"host {context.Label.Host}, folder {folder}"
                             + (Machine.Disks.Disk.Holding(folder) is { } disk ? $", device {disk.Description}" : ""),

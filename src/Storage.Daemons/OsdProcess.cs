@@ -123,6 +123,7 @@ public sealed class OsdProcess(
             BindHost = bind,
             Device = OsdDiskIndicator.Describe(folder),
             MetadataDevice = OsdDiskIndicator.DescribeMetadata(folder),
+            IsUnconverted = OsdDisk.IdOf(folder) is not null && !OsdDisk.IsOnDisk(folder),
             Disks = () => smart.Disks,
             EmptyDisks = () => smart.EmptyDisks,
             Blink = length => _indicator!.Blink(length),

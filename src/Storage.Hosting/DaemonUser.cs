@@ -23,6 +23,11 @@ public sealed record DaemonUser(string Name, uint User, uint Group)
             _ => null,
         };
 
+    /// <summary>Whether the daemons of a node get such users: this machine has them, and the node's folder is not
+    /// root's.</summary>
+    public static bool AreUsedIn(string nodeFolder) =>
+        FileStatus.Of(nodeFolder) is { User: > 0 } && Find("osd") is not null && Find("nbd") is not null;
+
     /// <summary>Whether a folder belongs to this user. Only root can change that.</summary>
     public bool Owns(string folder) => FileStatus.Of(folder)?.User == User;
 

@@ -304,6 +304,7 @@ public sealed class MonitorDaemon : IDisposable
 
         SchedulePolicyTick();
         _context.Leader.Tick(_context.Loop.Now, _context.UnixMilliseconds);
+        _context.Leader.Mutes.Tick(_parts.Status.View, _context.Loop.Now);
         _parts.Membership.Tick();
         _parts.Disk.Tick();
         _parts.QuorumLinks.Tick();

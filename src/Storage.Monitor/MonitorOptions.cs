@@ -55,6 +55,10 @@ public sealed record MonitorOptions
     /// expire.</summary>
     public TimeSpan PolicyInterval { get; init; } = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>Whether this machine is a node with the package's users. Its cluster's OSDs and gateways are then
+    /// expected to have identities of their own.</summary>
+    public bool IsOnInstalledNode { get; init; }
+
     /// <summary>Raft entries after which the log is replaced by a snapshot.</summary>
     public int SnapshotEntries { get; init; } = 1000;
 

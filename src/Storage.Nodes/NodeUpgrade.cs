@@ -25,6 +25,9 @@ public sealed class NodeUpgrade(
     private static readonly HealthCode[] s_noHarmOfUpgrade =
     [
         HealthCodes.MirrorLate,
+        HealthCodes.AuthorityStillTrusted,
+        HealthCodes.DaemonNodeRights,
+        HealthCodes.OsdNotConverted,
         HealthCodes.NetworkInsecure,
         HealthCodes.HostLossNoRoom,
         HealthCodes.MonTooFew,

@@ -12,8 +12,8 @@ namespace Storage.Nodes;
 public static class UpgradeSurvey
 {
     /// <summary>Asks all monitors for their sessions.</summary>
-    /// <returns>The status, and a line for each monitor that has not answered.</returns>
-    public static async Task<(UpgradeStatus Status, IReadOnlyList<string> Silent)> TakeAsync(
+    /// <returns>The status, and a line for each daemon whose build it cannot tell.</returns>
+    public static async Task<(UpgradeStatus Status, IReadOnlyList<string> Absent)> TakeAsync(
         ClusterFile cluster,
         AdminClient admin,
         CancellationToken cancellation
@@ -53,7 +53,58 @@ public static class UpgradeSurvey
                 }),
             },
         };
-        return (status, all.Silent);
+        StatusReply summary = await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
+        AddSteps(status, summary.Upgrade ?? new UpgradeSteps());
+        return (
+            status,
+            [
+                .. all.Silent,
+                .. from osd in all.Osds
+                where !osd.Up
+                select $"osd.{osd.Id} is down; the upgrade does not wait for it, so update its node before it starts",
+                .. from gateway in summary.Gateways?.Daemons ?? []
+                where gateway.State == "down"
+                select $"gateway {gateway.Name} is down; it ran {gateway.Build}, and the upgrade does not wait for it",
+            ]
+        );
+    }
+
+    /// <summary>Completes a status that has the builds with all steps that are left.</summary>
+    public static void AddSteps(UpgradeStatus status, UpgradeSteps steps)
+    {
+        if (status.NextNode is { } next)
+        {
+            status.StepsLeft.Add($"install {status.Build} on {next}, and run 'storage upgrade next' there");
+        }
+
+        if (status.FormatLevel < FormatLevel.Newest)
+        {
+            status.StepsLeft.Add(
+                $"'storage upgrade finish'; until then formats stay at level {status.FormatLevel}, and the old release "
+                    + "can come back"
+            );
+        }
+
+        foreach (IGrouping<string, string> node in ByNode(steps.WithNodeRights))
+        {
+            status.NextNode ??= node.Key;
+            status.WithNodeRights.Add(node);
+            status.StepsLeft.Add(
+                $"run 'storage upgrade next' on {node.Key}, to take the node's rights from {string.Join(", ", node)}"
+            );
+        }
+
+        foreach (IGrouping<string, string> node in ByNode(steps.Unconverted))
+        {
+            status.UnconvertedOsds.Add(node);
+            status.StepsLeft.Add(
+                $"run 'storage osd convert' on {node.Key} for {string.Join(", ", node)}, which would be lost with its "
+                    + "system disk"
+            );
+        }
+
+        static IEnumerable<IGrouping<string, string>> ByNode(IEnumerable<NodeDaemon> daemons) =>
+            daemons.GroupBy(one => one.Node, one => one.Name).OrderBy(node => node.Key, StringComparer.Ordinal);
     }
 
     private static IEnumerable<SessionInfo> DaemonsOf(ConnectedDaemons all)

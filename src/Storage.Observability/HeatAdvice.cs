@@ -15,6 +15,13 @@ public static class HeatAdvice
             yield break;
         }
 
+        if (heat.SmallSample)
+        {
+            yield return $"The OSDs have counted only {heat.CountedRequests} requests, too few to tell which data is "
+                + "hot or what flash would bring: look again when the pool has been in use.";
+            yield break;
+        }
+
         string flash = Amount.Bytes(heat.MoreFlashBytes);
         string more =
             $"hold the hottest {Amount.Bytes(heat.WithMoreFlash.Bytes)} and serve up to "

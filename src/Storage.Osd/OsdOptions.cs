@@ -187,6 +187,9 @@ public sealed record OsdOptions
     /// not on the disk.</summary>
     public string MetadataDevice { get; init; } = "";
 
+    /// <summary>See <see cref="Messaging.OsdStatistics.IsUnconverted"/>.</summary>
+    public bool IsUnconverted { get; init; }
+
     /// <summary>Makes the disk's light blink for so long; called on the loop. Null if it cannot.</summary>
     public Action<TimeSpan>? Blink { get; init; }
 

@@ -62,6 +62,23 @@ public sealed class AuthorityStepTests
     }
 
     [Fact]
+    public void AfterTheLastStepEverybodyIsNamedUntilItHasDroppedTheOldAuthority()
+    {
+        Do("AuthorityBegin", Begin(2));
+        Do("AuthoritySwitch", s_forced);
+        Assert.Contains("storage auth renew", ((ChangeReply)_core.Admin("AuthorityFinish", s_forced).Reply!).Message);
+        Do("AuthCreate", Create("new", "volumes rw"));
+        Confirm("x");
+        Assert.Contains("restart or migrate guests", Progress.Advice);
+        Assert.Equal(["y may still trust an authority that was dropped"], Assert.Single(Findings()).Affected);
+        Confirm("y");
+        Assert.Equal(("", 0), (Progress.Advice, Findings().Count));
+
+        IReadOnlyList<HealthFinding> Findings() =>
+            HealthReport.Make(_core.State, _core.Leader.Statistics, _core.Quorum(), _core.Leader.Policy, _core.Now);
+    }
+
+    [Fact]
     public void ACancelledAuthorityNeverComesBack()
     {
         Do("AuthorityBegin", Begin(2));

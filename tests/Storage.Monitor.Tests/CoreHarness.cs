@@ -74,18 +74,7 @@ internal sealed class CoreHarness
     {
         Leader = new MapLeader(State, _policy, "mon.a");
         _verbs = new AdminVerbs();
-        MapVerbs.AddTo(
-            _verbs,
-            Leader,
-            () => Now,
-            () =>
-                new QuorumView(["a"], ["a"], "a", 1, Now)
-                {
-                    Levels = MonitorLevels,
-                    IsRemovingMonitor = IsRemovingMonitor,
-                },
-            new Random(1)
-        );
+        MapVerbs.AddTo(_verbs, Leader, () => Now, Quorum, new Random(1));
         new IdentityVerbs(Leader).AddTo(_verbs);
         new AuthorityVerbs(Leader, () => Mirrors).AddTo(_verbs);
         new DaemonVerbs(Leader).AddTo(_verbs);
@@ -97,6 +86,9 @@ internal sealed class CoreHarness
         Settle();
         return Leader;
     }
+
+    public QuorumView Quorum() =>
+        new(["a"], ["a"], "a", 1, Now) { Levels = MonitorLevels, IsRemovingMonitor = IsRemovingMonitor };
 
     public byte[]? Propose() =>
         Leader.MakeProposal(Unix, () =>
@@ -163,6 +155,7 @@ internal sealed class CoreHarness
             }
 
             Leader.Tick(Now, Unix);
+            Leader.Mutes.Tick(Quorum, Now);
             Settle();
         }
     }

@@ -97,6 +97,24 @@ public sealed class DaemonIdentityTests
     }
 
     [Fact]
+    public void WhoeverWithdrawsANodeIsToldHowToRemoveItsEmptyHost()
+    {
+        var core = new CoreHarness(osds: 2, hosts: 2);
+        AuthorityStepTests.Secure(core, "x");
+        UpgradeProgressTests.AddNode(core, "host0", "192.0.2.1");
+        UpgradeProgressTests.AddNode(core, "host1", "192.0.2.2");
+        core.Leader.HandleStopping(new OsdId(0), core.Osd(0).Instance);
+        core.Settle();
+        core.Admin("OsdPurge", new OsdPurgeRequest { Osd = 0, Confirmed = true });
+
+        Assert.EndsWith("'storage osd crush remove host0'", Withdraw("node.host0"));
+        Assert.EndsWith("withdrawn", Withdraw("node.host1"));
+
+        string Withdraw(string name) =>
+            ((ChangeReply)core.Admin("AuthRemove", new AuthNameRequest { Name = name }).Reply!).Message;
+    }
+
+    [Fact]
     public void NoneIsGivenBeforeTheUpgradeIsFinished()
     {
         var older = new CoreHarness(level: FormatLevel.Receipts);

@@ -34,7 +34,15 @@ public sealed class FenceTests
                 Kind = BlocklistKind.LockOwner,
             }
         );
-        core.Admin("HealthMute", new HealthMuteRequest { Code = "OSD_DOWN", DurationSeconds = 900 });
+        core.Admin(
+            "HealthMute",
+            new HealthMuteRequest
+            {
+                Code = "OSD_DOWN",
+                DurationSeconds = 900,
+                Sticky = true,
+            }
+        );
         core.Leader.HandleStopping(new OsdId(3), 100);
         core.Pass(100, 0, 1, 2);
         core.WallClockError = TimeSpan.FromDays(31);

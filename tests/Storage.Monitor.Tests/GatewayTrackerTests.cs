@@ -55,6 +55,21 @@ public sealed class GatewayTrackerTests
     }
 
     [Fact]
+    public void AGatewayIsUpSinceItsLastStartThoughNoLeaderHasSeenItDown()
+    {
+        Live(2);
+        long first = Record!.SinceUnixMilliseconds;
+        _core.Elect();
+        Live(2);
+        Assert.Equal(first, Record!.SinceUnixMilliseconds);
+
+        _core.WallClockError = TimeSpan.FromHours(1);
+        _core.Elect();
+        Live(2, instance: 2);
+        Assert.InRange(_core.Unix - Record!.SinceUnixMilliseconds, 0, 2000);
+    }
+
+    [Fact]
     public void ALeaderThatStoodStillBlamesNoGateway()
     {
         Live(2);

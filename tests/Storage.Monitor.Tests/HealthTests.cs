@@ -25,6 +25,9 @@ public sealed class HealthTests
         new()
         {
             { "AUTHORITY_REPLACING", "x does not trust the new authority yet" },
+            { "AUTHORITY_STILL_TRUSTED", "x may still trust an authority that was dropped" },
+            { "DAEMON_NODE_RIGHTS", "osd.1 on b has no identity of its own" },
+            { "OSD_NOT_CONVERTED", "osd.1 on osd1 has its database on the system disk" },
             { "BUCKET_UNCOUNTED", "bucket stuck has waited for its count for at least 31 minutes" },
             { "CERTIFICATE_EXPIRING", "the certificate of node.a is valid until" },
             { "CERTIFICATE_EXPIRED", "the certificate of node.a is valid until" },
@@ -57,7 +60,7 @@ public sealed class HealthTests
             { "OSD_BACKFILLFULL", "osd.1 is 91.0% full, the limit is 90%" },
             { "OSD_FULL", "osd.1 is 96.0% full, the limit is 95%" },
             { "OSD_DATABASE_LOW", "osd.1 on host host1 has 2.0 GiB left for its database, which takes 100 MiB of" },
-            { "OSD_DATABASE_FULL", "it steps aside when the other copies can go on" },
+            { "OSD_DATABASE_FULL", "it is marked down when the other copies can go on" },
             { "OSD_DISK_FAILING", "/dev/sdb on host host1 (Disk 20, serial Z1), under osd.1: 8 bad sectors" },
             { "OSD_DISK_HUNG", "osd.1 on host host1: its data device is ill" },
             { "OSD_DISK_SLOW", "osd.1 on host host1: its data device is ill" },
@@ -422,6 +425,18 @@ public sealed class HealthTests
             case "AUTHORITY_REPLACING":
                 AuthorityStepTests.Secure(_core, "x");
                 _core.Admin("AuthorityBegin", AuthorityStepTests.Begin(2));
+                break;
+            case "AUTHORITY_STILL_TRUSTED":
+                BringAbout("AUTHORITY_REPLACING");
+                _core.Admin("AuthorityCancel", new AuthorityStepRequest());
+                break;
+            case "DAEMON_NODE_RIGHTS":
+                AuthorityStepTests.Secure(_core, "x");
+                UpgradeProgressTests.AddNode(_core, "b", "osd1");
+                _quorum = _quorum with { IsOnInstalledNode = true };
+                break;
+            case "OSD_NOT_CONVERTED":
+                UpgradeProgressTests.ReportDisk(_core, 1, isUnconverted: true);
                 break;
             case "POOL_UNPROTECTED":
                 ProtectedPoolTests.SetApplication(_core, "p", "object");

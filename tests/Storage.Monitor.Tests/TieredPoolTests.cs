@@ -25,10 +25,52 @@ public sealed class TieredPoolTests
         Assert.All(ErasurePoolTests.UpSets(_cluster.Core, _cluster.Owner), up =>
             Assert.All(up, osd => Assert.True(osd.Value < 3))
         );
-        Assert.Contains("Tier ssd: The data survives the loss of any 2 OSDs or any 2 hosts.", reply.Summary);
-        Assert.Contains("Tier hdd: The data survives the loss of any 2 OSDs or any 1 host.", reply.Summary);
-        Assert.Contains("'storage pool set vms:hdd failure_domain host'", reply.Warnings[0]);
+        Assert.Contains(
+            "Tier ssd: Redundancy 3. The data survives the loss of any 2 OSDs or any 2 hosts.",
+            reply.Summary
+        );
+        Assert.Contains(
+            "Tier hdd: Redundancy 4+2. The data survives the loss of any 2 OSDs or any 1 host.",
+            reply.Summary
+        );
+        Assert.Equal(3, reply.Summary.Count);
+        Assert.Contains("'storage pool set vms:hdd failure_domain host'", Assert.Single(reply.Warnings));
         Assert.Equal("", _cluster.Set("failure_domain", "host", "vms:hdd"));
+    }
+
+    [Fact]
+    public void AClusterThatOnceRanRelease13IsWarnedOfItsOldClients()
+    {
+        var cluster = new TierHarness(FormatLevel.Receipts);
+        cluster.Core.Pass(0.5, [.. Enumerable.Range(0, 9)]);
+        Assert.Equal(Refusal.None, cluster.Core.Admin("FinishUpgrade", new FinishUpgradeRequest()).Refusal);
+        var request = new PoolCreateRequest
+        {
+            Name = "vms",
+            Tiers = { TierHarness.Spec("ssd:3"), TierHarness.Spec("hdd:3") },
+        };
+        Assert.Contains(
+            "release 1.3",
+            ((PoolCreateReply)cluster.Core.Admin("PoolCreate", request).Reply!).Warnings[^1]
+        );
+    }
+
+    [Theory]
+    [InlineData(400L, 50_000, 400, true)]
+    [InlineData(1200L, 50_000, 1200, false)]
+    [InlineData(null, 400, 400, true)]
+    public void HeatSaysHowManyRequestsItRestsOn(long? sample, long requests, ulong counted, bool isSmall)
+    {
+        _cluster.Create("ssd:3", "hdd:2+1");
+        var figures = new Dictionary<long, TierStatistics>
+        {
+            [1] = new() { Sample = sample, Requests = requests },
+        };
+        _cluster.Osd = report => report.Osd.Value == 0 ? report with { Tiers = figures } : report;
+        _cluster.Pass(0.5);
+
+        PoolHeatReply heat = _cluster.Listing().Heat(new PoolHeatRequest { Pool = "vms" });
+        Assert.Equal((counted, isSmall), (heat.CountedRequests, heat.SmallSample));
     }
 
     [Theory]

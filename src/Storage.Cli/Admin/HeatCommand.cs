@@ -57,6 +57,11 @@ internal static class HeatCommand
         console.WriteLine();
         if (heat.Curve.Count > 0)
         {
+            if (heat.SmallSample)
+            {
+                console.WriteLine("The sample is small, so the following shares are mostly chance.");
+            }
+
             Table curve = Terminal.Table(">HOTTEST DATA", ">BYTES", ">REQUESTS", "");
             foreach (HeatPoint point in heat.Curve)
             {
@@ -64,7 +69,7 @@ internal static class HeatCommand
                     Amount.Share(point.DataShare),
                     Amount.Bytes(point.Bytes),
                     Amount.Share(point.RequestShare),
-                    new string('#', (int)Math.Round(point.RequestShare * BarWidth))
+                    heat.SmallSample ? "" : new string('#', (int)Math.Round(point.RequestShare * BarWidth))
                 );
             }
 

@@ -157,30 +157,37 @@ internal static class StatusCommands
         var code = new Argument<string>("CODE") { Description = "The check's code, as OSD_DOWN." };
         var duration = new Option<string?>("--for")
         {
-            Description = "Ends by itself after this time, as 30m, 4h or 2d; else until unmuted.",
+            Description = "Ends by itself after this time, as 30m, 4h or 2d.",
+        };
+        var sticky = new Option<bool>("--sticky")
+        {
+            Description = "Keep the mute when the check clears or gets worse, so that it hides later problems too.",
         };
         return new Verb(
             "mute",
-            "Takes a check out of the cluster's status; it is still shown.",
+            "Takes a check out of the cluster's status until it clears or gets worse; it is still shown.",
             "storage health mute OSD_DOWN --for 4h"
         )
         {
             code,
             duration,
+            sticky,
         }.Does(
             async (run, cancellation) =>
             {
                 uint seconds = run.Get(duration) is { } text
                     ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(1), warn: ServiceCalls.Warn).TotalSeconds
                     : 0;
-                ChangeReply reply = await run
-                    .Admin.HealthMuteAsync(
-                        new HealthMuteRequest { Code = run.Get(code), DurationSeconds = seconds },
-                        cancellationToken: cancellation
-                    )
+                var request = new HealthMuteRequest
+                {
+                    Code = run.Get(code),
+                    DurationSeconds = seconds,
+                    Sticky = run.Get(sticky),
+                };
+                (ChangeReply reply, string line) = await HealthMuting
+                    .MuteAsync(run.Admin, request, cancellation)
                     .ConfigureAwait(false);
-                string time = seconds == 0 ? "" : $" for {Durations.Words(TimeSpan.FromSeconds(seconds))}";
-                run.Print(reply, ChangeText.Of(reply, $"{run.Get(code)} muted{time}"));
+                run.Print(reply, line);
             }
         );
     }
@@ -283,6 +290,11 @@ internal static class StatusCommands
         foreach (string line in status.Gateways is { } gateways ? GatewayCommands.StatusLines(gateways) : [])
         {
             console.WriteLine("    " + line);
+        }
+
+        if (status.Upgrade is { Unfinished: true })
+        {
+            console.WriteLine("    upgrade: not finished; 'storage upgrade status' says what is next");
         }
 
         if (status.Flags.Count > 0)

@@ -46,7 +46,8 @@ internal static class AuthorityCommands
 
     private static IEnumerable<string> Describe(AuthorityStatusReply status)
     {
-        yield return $"phase:   {status.Phase}";
+        yield return $"phase:   {status.Phase}"
+            + (status is { Phase: "settled", WaitingCount: > 0 } ? ", but not everybody has followed" : "");
         foreach (string fingerprint in status.Trusted)
         {
             yield return $"trusted: {fingerprint}{(fingerprint == status.Issuer ? " (signs)" : "")}";

@@ -36,11 +36,12 @@ internal static class UpgradeCommands
                     cancellation
                 );
                 run.Print(reply, $"{reply.Message} (epoch {reply.Epoch})");
-                if (reply.Changed && Hosting.Configuration.NodeFile.TryRead(run.Cluster.Folder) is not null)
+                StatusReply cluster = await run.Admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
+                var left = new UpgradeStatus { FormatLevel = FormatLevel.Newest };
+                UpgradeSurvey.AddSteps(left, cluster.Upgrade ?? new UpgradeSteps());
+                if (left.StepsLeft.Count > 0)
                 {
-                    NodeOptions.Report(
-                        "next: 'storage upgrade next' on one node after the other gives its daemons their own rights"
-                    );
+                    NodeOptions.Report(AdviceFor(left));
                 }
             }
         );
@@ -88,7 +89,7 @@ internal static class UpgradeCommands
 
     private static async Task PrintStatusAsync(Invocation run, CancellationToken cancellation)
     {
-        (UpgradeStatus status, IReadOnlyList<string> silent) = await UpgradeSurvey.TakeAsync(
+        (UpgradeStatus status, IReadOnlyList<string> absent) = await UpgradeSurvey.TakeAsync(
             run.Cluster,
             run.Admin,
             cancellation
@@ -104,18 +105,11 @@ internal static class UpgradeCommands
         }
 
         run.Print(status, console => console.Write(table));
-        StatusReply cluster = await run.Admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
-        IEnumerable<string> absent =
-            from gateway in cluster.Gateways?.Daemons ?? []
-            where gateway.State == "down"
-            select $"gateway {gateway.Name} is down; it ran {gateway.Build}, and the upgrade does not wait for it";
-        NodeOptions.Report(string.Join('\n', [.. silent, .. absent, AdviceFor(status)]));
+        NodeOptions.Report(string.Join('\n', [.. absent, AdviceFor(status)]));
     }
 
-    private static string AdviceFor(UpgradeStatus status) =>
-        status.NextNode is { } next ? $"next: install {status.Build} on {next}, and run 'storage upgrade next' there"
-        : status.FormatLevel < FormatLevel.Newest
-            ? $"next: 'storage upgrade finish'; until then formats stay at level {status.FormatLevel}, and the old "
-                + "release can come back"
-        : $"all daemons run {status.Build}, with its formats (level {status.FormatLevel})";
+    internal static string AdviceFor(UpgradeStatus status) =>
+        status.StepsLeft.Count > 0
+            ? "next: " + string.Join("\nthen: ", status.StepsLeft)
+            : $"all daemons run {status.Build}, with its formats (level {status.FormatLevel})";
 }

@@ -77,7 +77,7 @@ internal static class VolumeNamespaceCommands
     private static Verb Set()
     {
         Argument<string> name = Name();
-        Option<string?> tier = VolumeSetCommand.Tier("Where the data of its volumes without a wish should lie.");
+        Option<string?> tier = VolumeSetCommand.Tier("Where the data of its volumes without a preference should lie.");
         return new Verb(
             "set",
             "Changes a namespace's limits or its tier preference. Volumes that are beyond the limits stay.",

@@ -118,7 +118,7 @@ internal static class VolumeQueryCommands
         yield return $"  created:      {volume.Created}";
         if (volume.HasTierWish)
         {
-            yield return $"  tier wish:    {VolumeSetCommand.Describe(volume)}";
+            yield return $"  prefers tier: {VolumeSetCommand.Describe(volume)}";
         }
 
         if (volume.HasParent)

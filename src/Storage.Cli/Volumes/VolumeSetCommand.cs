@@ -10,7 +10,7 @@ internal static class VolumeSetCommand
     public static Verb Build()
     {
         Argument<string> name = VolumeOutput.Name();
-        Option<string?> tier = Tier("Where its data should lie; with 'auto', its namespace's wish or its use decides.");
+        Option<string?> tier = Tier("Where its data should lie; with 'auto', its namespace or its use decides.");
         tier.Required = true;
         return new Verb(
             "set",

@@ -233,6 +233,14 @@ public static class HealthCodes
             """
         );
 
+    public static HealthCode OsdNotConverted { get; } =
+        Warning(
+            "OSD_NOT_CONVERTED",
+            Disks,
+            "An OSD of an old release has its database on the node's system disk, and would be lost with that disk.",
+            "[Convert it](../operate/upgrading.md#convert-old-disks), or mute the code to accept the risk."
+        );
+
     public static HealthCode OsdReadCacheFailing { get; } =
         Warning(
             "OSD_READ_CACHE_FAILING",
@@ -695,6 +703,25 @@ public static class HealthCodes
             The details name the identities that have not followed the last step: start their nodes, or run
             `storage auth renew` where they are used. Then take the next step, which `storage authority status` names.
             """
+        );
+
+    public static HealthCode AuthorityStillTrusted { get; } =
+        Warning(
+            "AUTHORITY_STILL_TRUSTED",
+            Network,
+            "The cluster has dropped an authority, but some identities' folders still trust it.",
+            """
+            Run `storage auth renew` where they are used, and restart or migrate their guests. Withdraw an unused one
+            with `storage auth rm`.
+            """
+        );
+
+    public static HealthCode DaemonNodeRights { get; } =
+        Warning(
+            "DAEMON_NODE_RIGHTS",
+            Network,
+            "OSDs or gateways still run with their node's identity, so whoever breaks into one has the node's rights.",
+            "Run `storage upgrade next` on each node that the details name."
         );
 
     public static HealthCode MirrorUnchecked { get; } =

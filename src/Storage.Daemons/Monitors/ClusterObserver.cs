@@ -86,7 +86,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the list of uncounted buckets", TimeSpan.FromMinutes(1), PollUncountedAsync),
             RepeatAsync("the health of jobs and schedules", TimeSpan.FromSeconds(20), PollJobsAsync),
             RepeatAsync("the protection of volumes", TimeSpan.FromSeconds(15), SurveyProtectionAsync),
-            RepeatAsync("the wishes for tiers", TimeSpan.FromSeconds(10), ReconcileWishesAsync),
+            RepeatAsync("the tier preferences", TimeSpan.FromSeconds(10), ReconcileWishesAsync),
             RepeatAsync("the inventory of lost data", s_look, TakeInventoryAsync),
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
         );
@@ -272,7 +272,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             await (await OpenClientAsync(cancellation)).CallAsync(async services =>
             {
                 await services.Wishes.ReconcileAsync(
-                    reason => context.Log.LogWarning("a wish for a tier was not checked: {Reason}", reason),
+                    reason => context.Log.LogWarning("a tier preference was not checked: {Reason}", reason),
                     cancellation
                 );
                 return true;

@@ -93,8 +93,8 @@ internal static class ClusterButtons
     {
         string time = run.Change.Option("for");
         uint seconds = (uint)Durations.Parse(time, least: TimeSpan.FromSeconds(1), warn: run.Caller.Warn).TotalSeconds;
-        ChangeReply reply = await admin.HealthMuteAsync(new() { Code = run.Subject, DurationSeconds = seconds });
-        return ChangeText.Of(reply, $"{run.Subject} muted for {Durations.Words(TimeSpan.FromSeconds(seconds))}");
+        var request = new HealthMuteRequest { Code = run.Subject, DurationSeconds = seconds };
+        return (await HealthMuting.MuteAsync(admin, request, CancellationToken.None)).Text;
     }
 
     private static async Task<string> SetPasswordAsync(AdminClient admin, ChangeRun run)

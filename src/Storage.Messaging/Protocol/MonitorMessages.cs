@@ -430,6 +430,10 @@ public sealed record OsdStatistics(
     /// <see cref="Database"/>.</summary>
     public long ResharingGroups { get; init; }
 
+    /// <summary>It has a whole disk, but its database lies in its node's folder; sent only together with
+    /// <see cref="Database"/>.</summary>
+    public bool IsUnconverted { get; init; }
+
     /// <summary>How its devices have answered; sent only together with <see cref="Database"/>.</summary>
     public IReadOnlyList<DeviceReport> Devices { get; init; } = [];
 
@@ -521,6 +525,8 @@ public sealed record OsdStatistics(
             }
 
             writer.WriteInt64(ResharingGroups);
+            writer.WriteBoolean(IsUnconverted);
+            TierStatistics.EncodeSamples(writer, Tiers);
         }
     }
 
@@ -612,7 +618,7 @@ public sealed record OsdStatistics(
             groups[i] = Groups[i] with { Proof = PgProof.Decode(ref reader) };
         }
 
-        return this with
+        OsdStatistics read = this with
         {
             Traffic = traffic,
             RecoveryObjects = reader.ReadCounter(),
@@ -626,7 +632,9 @@ public sealed record OsdStatistics(
             Durability = reader.Remaining > 0 ? DiskDurability.Decode(ref reader) : default,
             Groups = reader.Remaining > 0 ? WithLosses(groups, ref reader) : groups,
             ResharingGroups = reader.Remaining > 0 ? reader.ReadTally() : 0,
+            IsUnconverted = reader.Remaining > 0 && reader.ReadBoolean(),
         };
+        return reader.Remaining > 0 ? read with { Tiers = TierStatistics.WithSamples(read.Tiers, ref reader) } : read;
     }
 
     private static PgStatistics[] WithLosses(PgStatistics[] groups, ref WireReader reader)

@@ -81,6 +81,10 @@ public sealed record TierStatistics
     /// which gets requests too. The bytes are estimates, so their sum may differ from what the pool holds.</summary>
     public IReadOnlyList<HeatBucket> Heat { get; init; } = [];
 
+    /// <summary>The requests that <see cref="Heat"/> rests on, where older ones count less. Null from an OSD of release
+    /// 1.4.</summary>
+    public long? Sample { get; init; }
+
     /// <summary>Requests that were served since the OSD's start.</summary>
     public long Requests { get; init; }
 
@@ -120,6 +124,38 @@ public sealed record TierStatistics
         for (int left = reader.ReadCount(LeastBytes); left > 0; left--)
         {
             pools[reader.ReadInt64()] = Decode(ref reader);
+        }
+
+        return pools;
+    }
+
+    // They stand at the end of the report, where monitors of release 1.4 do not read.
+    internal static void EncodeSamples(WireWriter writer, IReadOnlyDictionary<long, TierStatistics> pools)
+    {
+        writer.WriteInt32(pools.Values.Count(figures => figures.Sample is not null));
+        foreach ((long pool, TierStatistics figures) in pools)
+        {
+            if (figures.Sample is { } sample)
+            {
+                writer.WriteInt64(pool);
+                writer.WriteInt64(sample);
+            }
+        }
+    }
+
+    internal static Dictionary<long, TierStatistics> WithSamples(
+        IReadOnlyDictionary<long, TierStatistics> known,
+        ref WireReader reader
+    )
+    {
+        var pools = new Dictionary<long, TierStatistics>(known);
+        for (int left = reader.ReadCount(2 * sizeof(long)); left > 0; left--)
+        {
+            (long pool, long sample) = (reader.ReadInt64(), ReadRate(ref reader));
+            if (pools.TryGetValue(pool, out TierStatistics? figures))
+            {
+                pools[pool] = figures with { Sample = sample };
+            }
         }
 
         return pools;

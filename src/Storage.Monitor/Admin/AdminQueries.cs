@@ -113,6 +113,7 @@ internal sealed partial class AdminQueries(
             ClientIo = ToProto(rates),
             Recovery = Recovery(map, views, rates),
             Proof = Proofs.Sum(views),
+            Upgrade = UpgradeProgress.Of(map, leader.Statistics, view),
             Gateways = Gateways.GatewayAdminVerbs.Summarize(leader.Gateways),
         };
         reply.Checks.Add(findings.Select(finding => ToProto(finding, detail: false)));
@@ -410,6 +411,7 @@ internal sealed partial class AdminQueries(
                     && !Disks.SharedDevice.IsKey(entry.Key)
                     && !TierWishes.IsKey(entry.Key)
                     && !SickMark.IsKey(entry.Key)
+                    && !HealthMutes.IsScopeKey(entry.Key)
                     && !entry.Key.StartsWith(VolumeTenants.Section, StringComparison.Ordinal)
                 )
             )

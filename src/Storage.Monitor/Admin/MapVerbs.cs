@@ -34,7 +34,7 @@ internal static class MapVerbs
         new TierWishVerbs(leader).AddTo(verbs);
         new ConfigVerb(leader).AddTo(verbs);
         new BlocklistVerbs(leader).AddTo(verbs);
-        new HealthMuteVerbs(leader).AddTo(verbs);
+        new HealthMuteVerbs(leader, quorum, clock).AddTo(verbs);
         new MonitorRosterVerbs(leader, quorum).AddTo(verbs);
         new UpgradeVerb(leader, quorum, random).AddTo(verbs);
     }

@@ -69,7 +69,9 @@ internal sealed class PoolListing
 
         PoolTierInfo[] tiers = DescribeTiers(owner);
         long stored = tiers.Sum(tier => (long)tier.StoredBytes);
-        var curve = new HeatCurve(tiers.SelectMany(tier => FiguresOf(tier.PoolId)).SelectMany(one => one.Heat), stored);
+        TierStatistics[] figures = [.. tiers.SelectMany(tier => FiguresOf(tier.PoolId))];
+        var curve = new HeatCurve(figures.SelectMany(one => one.Heat), stored);
+        double sample = figures.Sum(one => (double)(one.Sample ?? one.Requests));
         ulong flash = request.MoreFlashBytes == 0 ? DefaultFlashBytes : request.MoreFlashBytes;
         PoolInfo? fastest = tiers.Where(tier => !tier.Draining).ToArray() is [var first, _, ..]
             ? _map.FindPool(first.PoolId)
@@ -92,6 +94,8 @@ internal sealed class PoolListing
             Best = curve.At(holds),
             WithMoreFlash = curve.At(holds + (flash * _watermark / diskPerByte)),
             MoreFlashBytes = flash,
+            CountedRequests = (ulong)sample,
+            SmallSample = sample < HeatCurve.LeastSample,
             Paused = owner.Tiering is { IsPaused: true },
         };
     }

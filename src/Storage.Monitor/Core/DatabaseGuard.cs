@@ -93,7 +93,7 @@ internal sealed class DatabaseGuard(MapLeader leader, string name)
             draft.Log(
                 EventLevel.Warn,
                 name,
-                $"{osd} steps aside: its database has no room, and the other copies go on"
+                $"{osd} is marked down: its database has no room, and the other copies go on"
             );
         }
 

@@ -36,7 +36,7 @@ public sealed partial class MapLeader
             map.Blocklist.Values.Any(fence => fence.Ends != 0)
             || map.Osds.Any(osd => !osd.IsUp && osd.IsIn)
             || map.TrashedPools.Any()
-            || Status.HealthMutes.HasAny(map)
+            || Status.HealthMutes.CodesOf(map).Any()
         );
 
     private void EndFences(ClusterMap map)
@@ -65,26 +65,4 @@ public sealed partial class MapLeader
     }
 
     private bool IsOver(Fence fence) => fence.Ends != 0 && fence.Ends <= ClockMilliseconds;
-
-    private void EndMutes(ClusterMap map)
-    {
-        foreach ((string key, string value) in Status.HealthMutes.Expired(map, ClockMilliseconds))
-        {
-            Request(
-                new MapChange(
-                    (draft, _) =>
-                    {
-                        if (draft.GetConfiguration(key) != value)
-                        {
-                            return Verdict.NoChange; // ended, or prolonged
-                        }
-
-                        draft.SetConfiguration(key, null);
-                        return Verdict.Drafted;
-                    }
-                ),
-                ("unmute", key)
-            );
-        }
-    }
 }

@@ -112,7 +112,6 @@ public sealed partial class MapLeader
         JudgeSites(map, now);
         MarkDownOut(map);
         EndFences(map);
-        EndMutes(map);
         Gateways.Tick(now, unixMilliseconds);
         _databases.Tick(map, now);
         Sick.Tick(map, now);

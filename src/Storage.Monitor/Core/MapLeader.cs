@@ -43,12 +43,16 @@ public sealed partial class MapLeader
         Gateways = new Gateways.GatewayTracker(this);
         Sick = new Sickness.SickOsds(this, name);
         Trash = new Pools.TrashPurger(this, name);
+        Mutes = new Status.MuteWatch(this, state, name);
     }
 
     /// <summary>Purges removed pools.</summary>
     internal Pools.TrashPurger Trash { get; }
 
-    /// <summary>Sets OSDs aside that run but harm their PGs.</summary>
+    /// <summary>Ends mutes of health checks. The host ticks it, because it needs to know the quorum.</summary>
+    internal Status.MuteWatch Mutes { get; }
+
+    /// <summary>Marks OSDs down that run but harm their PGs.</summary>
     internal Sickness.SickOsds Sick { get; }
 
     /// <summary>Which NBD and S3 gateways live.</summary>
@@ -108,6 +112,7 @@ public sealed partial class MapLeader
         Progress.Clear();
         _drains.Clear();
         Sick.Clear();
+        Mutes.Clear();
         Gateways.Start(now);
         _events.Add((EventLevel.Info, _name, text));
     }

@@ -164,12 +164,19 @@ internal sealed class GatewayTracker(MapLeader leader)
     private static (EventLevel Level, string Text)? Describe(GatewayRecord? before, GatewayRecord? after) =>
         after switch
         {
+            not null when IsRestart(before, after) => (EventLevel.Info, $"gateway {after.Name} has started again"),
             _ when before?.State == after?.State => null,
             null => (EventLevel.Info, $"gateway {before!.Name} is forgotten"),
             { State: GatewayState.Up } => (EventLevel.Info, $"gateway {after.Name} is up at {after.Address}"),
             { State: GatewayState.Down } => (EventLevel.Warn, $"gateway {after.Name} is down: it does not report"),
             _ => (EventLevel.Info, $"gateway {after.Name} was stopped"),
         };
+
+    // After a power cut of all nodes no leader has seen the gateway down. Release 1.4 stored no instance.
+    private static bool IsRestart(GatewayRecord? before, GatewayRecord after) =>
+        before is { State: GatewayState.Up, Instance: not 0 }
+        && after.State == GatewayState.Up
+        && after.Instance != before.Instance;
 
     private int CountOf(string owner) =>
         Records
@@ -222,6 +229,7 @@ internal sealed class GatewayTracker(MapLeader leader)
                 : new GatewayRecord(name, report.Host, report.Address, report.Build)
                 {
                     SinceUnixMilliseconds = known?.SinceUnixMilliseconds ?? 0,
+                    Instance = heard.Instance,
                     Owner = heard.Owner,
                     Portals = report.Portals,
                     PortalId = report.Portals is null ? 0 : PortalIds.Choose(known, all),
@@ -256,7 +264,7 @@ internal sealed class GatewayTracker(MapLeader leader)
             return Verdict.NoChange;
         }
 
-        if (after is not null && after.State != before?.State)
+        if (after is not null && (after.State != before?.State || IsRestart(before, after)))
         {
             after = after with { SinceUnixMilliseconds = draft.UnixMilliseconds };
         }

@@ -90,6 +90,11 @@ internal sealed class PoolDescription
         }
     }
 
+    /// <summary>The most important of <see cref="Summarize"/>, in one line.</summary>
+    public string Outline() =>
+        $"Redundancy {_pool.Redundancy}."
+        + (_mayLose > 0 ? $" The data survives the loss of {Failures(_mayLose)}." : "");
+
     /// <summary>What an operator may not expect of the pool.</summary>
     public IEnumerable<string> Warn()
     {

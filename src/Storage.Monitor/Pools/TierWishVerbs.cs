@@ -34,22 +34,24 @@ internal sealed class TierWishVerbs(MapLeader leader)
     {
         if (request.Wishes.Count > TierWishes.MostAtOnce)
         {
-            throw Invalid($"a request has at most {TierWishes.MostAtOnce} wishes");
+            throw Invalid($"a request has at most {TierWishes.MostAtOnce} tier preferences");
         }
 
         var entries = new Dictionary<string, string?>(StringComparer.Ordinal);
         foreach (TierWishEntry entry in request.Wishes)
         {
             WishKind kind = WishSubject.ParseKind(entry.Kind)
-                ?? throw Invalid("a wish is of the kind volume, implied, namespace or bucket");
-            TierWish wish = TierWishes.Parse(entry.Wish) ?? throw Invalid("a wish is auto, fast or slow");
+                ?? throw Invalid("a tier preference is of the kind volume, implied, namespace or bucket");
+            TierWish wish = TierWishes.Parse(entry.Wish) ?? throw Invalid("a tier preference is auto, fast or slow");
             bool isWellFormed =
                 (kind == WishKind.Namespace ? IsName(entry.Name) : VolumeObjects.TryParseId(entry.Name, out _))
                 && (kind == WishKind.Bucket) == (request.PoolId == 0)
                 && (kind == WishKind.Bucket ? IsName(entry.Label) : entry.Label.Length == 0);
             entries[new WishSubject(kind, request.PoolId, entry.Name).Key] = isWellFormed
                 ? TierWishes.ValueOf(wish, entry.Label)
-                : throw Invalid("a wish needs a pool with a volume's id or a namespace, or a bucket's id and name");
+                : throw Invalid(
+                    "a preference needs a pool with a volume's id or a namespace, or a bucket's id and name"
+                );
         }
 
         return entries;
@@ -93,8 +95,8 @@ internal sealed class TierWishVerbs(MapLeader leader)
         {
             return change.Refuse(
                 RefusalReason.LimitReached,
-                $"a cluster has at most {TierWishes.MostWishes} wishes for tiers: set some to 'auto', or give one "
-                    + "wish to a namespace in place of its volumes"
+                $"a cluster has at most {TierWishes.MostWishes} tier preferences: set some to 'auto', or give one "
+                    + "to a namespace in place of its volumes"
             );
         }
 

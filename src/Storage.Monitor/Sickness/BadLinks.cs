@@ -127,7 +127,7 @@ internal sealed class BadLinks(MapLeader leader)
                         : $"on {HealthReport.Plural(links.Length, "link")}"
                 ),
             [.. blamed.Select(sick => $"{NameOf(sick.Osd)}: {sick.Evidence}; {sick.Consequence}"), .. links],
-            (_isWidespread ? "half of the hosts or more are affected, so no further OSD is set aside; " : "")
+            (_isWidespread ? "half of the hosts or more are affected, so no further OSD is marked down; " : "")
                 + "compare the MTU of the hosts and switches, check routes and firewalls, and look for errors of "
                 + "ports and cables (ip -s link)"
         );

@@ -166,7 +166,7 @@ internal sealed class SickOsds(MapLeader leader, string name)
         // The verdict holds for that map alone, so two OSDs never go on the strength of the same copies.
         RequestSick(map, osd, suspicion, obstacle is null ? draft => draft.Base == map && draft.IsEmpty : null);
         return obstacle is null
-            ? "it is set aside, and comes back by itself when it is sound or a pg needs it"
+            ? "it is marked down, and comes back by itself when it is sound or a pg needs it"
             : $"it leaves leading and reads to other OSDs, but writes wait for it, because {obstacle}";
     }
 
@@ -236,7 +236,11 @@ internal sealed class SickOsds(MapLeader leader, string name)
                 draft.MarkDown(osd);
             }
 
-            draft.Log(EventLevel.Warn, name, $"{osd.Id} is {(goesDown ? "set aside" : "sick")}: {suspicion.Evidence}");
+            draft.Log(
+                EventLevel.Warn,
+                name,
+                $"{osd.Id} is {(goesDown ? "marked down" : "sick")}: {suspicion.Evidence}"
+            );
             return Verdict.Drafted;
         }
     }

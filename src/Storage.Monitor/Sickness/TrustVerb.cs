@@ -83,7 +83,7 @@ internal sealed class TrustVerb(MapLeader leader)
             answer.Changed.Count == 0
                 ? "none of these OSDs has a relapse to forget"
                 : $"relapses forgotten: {string.Join(", ", answer.Changed.Select(id => new OsdId(id)))}; an OSD that "
-                    + "is set aside comes back as soon as it proves sound";
+                    + "is marked down comes back as soon as it proves sound";
     }
 
     private static void TakeBack(MapDraft draft, OsdId[] osds, OsdIdsReply answer)
@@ -104,6 +104,6 @@ internal sealed class TrustVerb(MapLeader leader)
             answer.Changed.Count == 0
                 ? "none of these OSDs is marked as sick"
                 : $"taken back: {string.Join(", ", answer.Changed.Select(id => new OsdId(id)))}; for a day, only a "
-                    + "hanging disk is a reason to be set aside again";
+                    + "hanging disk is a reason to be marked down again";
     }
 }

@@ -5,6 +5,11 @@ namespace Storage.Monitor.Status;
 /// <summary>Tells who has not followed the newest step of the authority's replacement, and what to do next.</summary>
 internal static class AuthorityProgress
 {
+    /// <summary>What is left to do when the cluster has dropped an authority.</summary>
+    public const string LastRound =
+        "run 'storage auth renew' for each client's folder, then restart or migrate guests that use NBD with TLS, and "
+        + "give the new ca-cert.pem to S3 clients and browsers";
+
     /// <summary>Somebody whom the next step would cut off.</summary>
     /// <param name="Name">An identity, or a peer of mirrors.</param>
     /// <param name="Reason">Completes a sentence that begins with the name.</param>
@@ -49,6 +54,8 @@ internal static class AuthorityProgress
     public static string Advise(AuthorityPhase phase, bool isWaiting) =>
         phase switch
         {
+            AuthorityPhase.Settled when isWaiting => LastRound
+                + "; 'storage auth rm' withdraws an identity that is not used any more",
             _ when isWaiting => "start the daemons that are down, and run 'storage auth renew' where the other "
                 + "identities are used; 'storage auth rm' withdraws one that is not used any more",
             AuthorityPhase.Trusting => "give the new ca-cert.pem to S3 clients, restart or migrate guests that use "
@@ -61,12 +68,25 @@ internal static class AuthorityProgress
     public static void Judge(List<HealthFinding> findings, ClusterMap map, MirrorHealth? mirrors)
     {
         AuthorityPhase phase = map.Security.Replacement.Phase;
-        if (phase == AuthorityPhase.Settled)
+        if (map.Security.Replacement.Step == 0)
         {
             return;
         }
 
         string[] waiting = [.. FindDependents(map.Security, map, map.Monitors, mirrors).Select(one => one.ToString())];
+        if (phase == AuthorityPhase.Settled)
+        {
+            HealthReport.Add(
+                findings,
+                HealthCodes.AuthorityStillTrusted,
+                $"{waiting.Length} {(waiting.Length == 1 ? "identity" : "identities")} "
+                    + "may still trust a dropped authority",
+                waiting,
+                Advise(phase, isWaiting: true)
+            );
+            return;
+        }
+
         HealthReport.Add(
             findings,
             HealthCodes.AuthorityReplacing,

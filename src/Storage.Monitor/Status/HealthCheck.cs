@@ -18,6 +18,9 @@ public sealed record HealthFinding(
 {
     /// <summary>An operator has muted it: it does not count for the cluster's status.</summary>
     public bool IsMuted { get; init; }
+
+    /// <summary>A line for each affected thing, also for those that <see cref="Detail"/> has no room for.</summary>
+    internal IReadOnlyList<string> Affected { get; init; } = [];
 }
 
 /// <summary>What the quorum looks like from the leader.</summary>
@@ -52,6 +55,9 @@ public sealed record QuorumView(
 
     /// <summary>What the leader has found out about the monitors' disks and histories.</summary>
     public IReadOnlyList<HealthFinding> Findings { get; init; } = [];
+
+    /// <summary>See <see cref="MonitorOptions.IsOnInstalledNode"/>.</summary>
+    public bool IsOnInstalledNode { get; init; }
 
     /// <summary>Daemons that serve plain text to other machines.</summary>
     public IReadOnlyList<string> Exposed { get; init; } = [];

@@ -48,6 +48,7 @@ public static class HealthReport
         Disks.SharedDeviceHealth.Judge(findings, map);
         Gateways.GatewayHealth.Judge(findings, map);
         SecurityHealth.Judge(findings, map, quorum);
+        UpgradeProgress.Judge(findings, UpgradeProgress.Of(map, statistics, quorum));
         quorum.Mirrors?.Judge(findings, map);
         quorum.UncountedBuckets.Judge(findings);
         quorum.Jobs.Judge(findings);
@@ -75,7 +76,7 @@ public static class HealthReport
         return
         [
             .. findings
-                .Select(finding => finding with { IsMuted = HealthMutes.IsMuted(map, finding.Code) })
+                .Select(finding => finding with { IsMuted = HealthMutes.IsMuted(map, finding) })
                 .OrderBy(finding => finding.IsMuted)
                 .ThenByDescending(finding => finding.Level)
                 .ThenBy(finding => finding.Code, StringComparer.Ordinal),
@@ -583,7 +584,8 @@ public static class HealthReport
     /// <param name="findings">Where to.</param>
     /// <param name="code">The check's code.</param>
     /// <param name="summary">One line.</param>
-    /// <param name="affected">A line for each affected thing.</param>
+    /// <param name="affected">A line for each affected thing, which it names first: see <see cref="HealthSubjects"/>.
+    /// </param>
     /// <param name="remedy">What to do in this case, in one line.</param>
     /// <param name="isError">Whether this case is an error, although the code is usually a warning.</param>
     internal static void Add(
@@ -609,6 +611,9 @@ public static class HealthReport
                 affected.Length,
                 [.. affected.Take(MostDetails), .. more, "what to do: " + remedy]
             )
+            {
+                Affected = affected,
+            }
         );
     }
 }

@@ -72,8 +72,8 @@ internal static class OsdDiskHealth
                 .. full.Select(one =>
                     Describe(one)
                     + (
-                        Refuses(one) ? "; it refuses new data, and cannot step aside (see 'storage osd ok-to-stop')"
-                        : map.IsUp(one.Osd) ? "; it steps aside when the other copies can go on"
+                        Refuses(one) ? "; it refuses new data, and has to stay up (see 'storage osd ok-to-stop')"
+                        : map.IsUp(one.Osd) ? "; it is marked down when the other copies can go on"
                         : "; it is down, and comes back by itself when it has room and its process runs"
                     )
                 ),

@@ -52,6 +52,7 @@ internal sealed class QuorumStatus(
             UnixMilliseconds = context.UnixMilliseconds,
             ClockMilliseconds = context.Leader.ClockMilliseconds,
             Exposed = exposed.At(context.Loop.Now),
+            IsOnInstalledNode = context.Options.IsOnInstalledNode,
             Mirrors = Mirrors,
             UncountedBuckets = UncountedBuckets,
             Jobs = Jobs,

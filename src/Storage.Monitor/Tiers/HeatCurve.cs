@@ -6,6 +6,9 @@ namespace Storage.Monitor.Tiers;
 /// <summary>Which share of a pool's requests its hottest bytes get.</summary>
 internal sealed class HeatCurve
 {
+    /// <summary>With fewer requests, chance alone moves a share by more than about three points.</summary>
+    public const int LeastSample = 1000;
+
     private readonly (double Bytes, double Requests)[] _levels = new (double, double)[HeatBucket.Levels];
     private readonly long _storedBytes;
 

@@ -70,7 +70,7 @@ internal sealed class RedundancyChange(MapLeader leader, PoolSetRequest request)
         }
 
         var description = new PoolDescription(map, map.Crush, added with { Name = owner.Name });
-        IEnumerable<string> warnings = description.Warn().Append(TierTexts.OlderClients);
+        IEnumerable<string> warnings = description.Warn().Concat(TierTexts.WarnOfOlderClients(map));
         return string.Join('\n', [state, .. description.Summarize(), .. warnings.Select(text => "Warning: " + text)]);
     }
 

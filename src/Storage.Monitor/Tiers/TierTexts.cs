@@ -6,9 +6,25 @@ namespace Storage.Monitor.Tiers;
 /// <summary>Says in words what a pool's tiers survive, and what is happening to them.</summary>
 internal static class TierTexts
 {
-    /// <summary>The warning of each command that lets objects leave a pool's own PGs.</summary>
-    public const string OlderClients =
-        "Clients and commands of release 1.3 or older cannot use objects that have moved: upgrade them first.";
+    /// <summary>The warning of each command that lets objects leave a pool's own PGs. A cluster that never ran release
+    /// 1.3 or older has none.</summary>
+    public static IEnumerable<string> WarnOfOlderClients(ClusterMap map) =>
+        map.Configuration.ContainsKey(OperatorObjects.SuffixKey)
+            ? ["Clients and commands of release 1.3 or older cannot use objects that have moved: upgrade them first."]
+            : [];
+
+    /// <summary>The short form of <see cref="Summarize"/>, with one line for each tier.</summary>
+    public static IEnumerable<string> Outline(ClusterMap map, PoolInfo owner) =>
+        owner.Tiering is { HasSeveral: true } tiering
+            ?
+            [
+                .. tiering.Tiers.Select(tier =>
+                    $"Tier {tier.Name}: {Describe(map, map.FindPool(tier.Pool)!).Outline()}"
+                ),
+                $"All data depends on tier {tiering.NameOf(tiering.Directory)}, which keeps the names of all objects. "
+                    + $"'storage pool get {owner.Name}' tells more.",
+            ]
+            : Summarize(map, owner);
 
     /// <summary>What a pool stores, takes and survives, tier by tier.</summary>
     public static IEnumerable<string> Summarize(ClusterMap map, PoolInfo owner)

@@ -37,7 +37,7 @@ internal sealed class TierVerbs(MapLeader leader)
                             answer = new PoolCreateReply
                             {
                                 PoolId = owner.Id,
-                                Summary = { TierTexts.Summarize(map, owner) },
+                                Summary = { TierTexts.Outline(map, owner) },
                                 Warnings = { Warn(map, owner) },
                             };
                         }
@@ -129,7 +129,7 @@ internal sealed class TierVerbs(MapLeader leader)
             warnings.Add("A tier that seems to be slower comes before a faster one, and gets the hot data.");
         }
 
-        return stores.Count > 1 ? [.. warnings, TierTexts.OlderClients] : warnings;
+        return stores.Count > 1 ? [.. warnings, .. TierTexts.WarnOfOlderClients(map)] : warnings;
     }
 
     private void Add(PoolTierAddRequest request, AdminReplyTo reply)
@@ -144,7 +144,7 @@ internal sealed class TierVerbs(MapLeader leader)
             request.Pool,
             (draft, owner) => Add(draft, owner, spec, request),
             (map, owner) =>
-                new PoolTierReply { Summary = { TierTexts.Summarize(map, owner) }, Warnings = { Warn(map, owner) } },
+                new PoolTierReply { Summary = { TierTexts.Outline(map, owner) }, Warnings = { Warn(map, owner) } },
             reply
         );
     }

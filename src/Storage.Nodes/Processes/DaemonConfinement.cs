@@ -28,6 +28,8 @@ internal sealed class DaemonConfinement(ClusterFile cluster, string role, string
 
     private string Name => Path.GetFileName(folder);
 
+    private Credentials NodeIdentity => new IdentityFolder(cluster.Folder).Current!;
+
     /// <summary>Prepares all but the owner of the daemon's folder, which the caller changes last.</summary>
     /// <returns>The daemon's user; null if it runs as its node.</returns>
     /// <exception cref="OperatorException">It has its own user, but no identity, and gets none now.</exception>
@@ -57,8 +59,7 @@ internal sealed class DaemonConfinement(ClusterFile cluster, string role, string
                 throw new OperatorException($"{Name} has no identity, and gets none now: {why}", e);
             }
 
-            // Monitors that are older, or whose upgrade is not finished, do not know the request.
-            if (e is not RpcException { StatusCode: StatusCode.Unimplemented })
+            if (IsWorthTelling(e, wasConfined && DaemonIdentity.IsCurrent(NodeIdentity, folder)))
             {
                 warn($"{Name} starts with {(wasConfined ? "the identity that it has" : "its node's rights")}: {why}");
             }
@@ -78,13 +79,26 @@ internal sealed class DaemonConfinement(ClusterFile cluster, string role, string
         return user;
     }
 
+    /// <summary>Whether the operator should know that a daemon has got no new certificate.</summary>
+    /// <param name="failure">Why it has not.</param>
+    /// <param name="hasCurrentIdentity">It has an identity of its own that works.</param>
+    internal static bool IsWorthTelling(Exception failure, bool hasCurrentIdentity) =>
+        (failure as RpcException)?.StatusCode switch
+        {
+            // Monitors that are older, or whose upgrade is not finished, do not know the request.
+            StatusCode.Unimplemented => false,
+
+            // After a power cut the first nodes start without a quorum. The daemon renews its certificate later.
+            StatusCode.Unavailable or StatusCode.DeadlineExceeded => !hasCurrentIdentity,
+            _ => true,
+        };
+
     private DaemonUser? FindUser() =>
         _node is not null
         && cluster.HasIdentity
         && !cluster.SingleProcess
         && Directory.Exists(folder)
-        && DaemonUser.Find("osd") is not null
-        && DaemonUser.Find("nbd") is not null
+        && DaemonUser.AreUsedIn(cluster.Folder)
             ? DaemonUser.Find(role)
             : null;
 
@@ -92,7 +106,7 @@ internal sealed class DaemonConfinement(ClusterFile cluster, string role, string
     {
         using AdminClient admin = cluster.ConnectAdmin(s_briefly);
         var request = new DaemonCertifyRequest { Role = role, Osd = role == "osd" ? OsdNumber() : 0 };
-        DaemonIdentity.Certify(new IdentityFolder(cluster.Folder).Current!, folder, request, whole =>
+        DaemonIdentity.Certify(NodeIdentity, folder, request, whole =>
             admin.DaemonCertifyAsync(whole).ResponseAsync.GetAwaiter().GetResult()
         );
     }

@@ -48,6 +48,22 @@ internal static class DaemonIdentity
     /// <summary>Whether a daemon's folder has the file of an identity.</summary>
     public static bool IsIn(string folder) => File.Exists(Path.Combine(folder, IdentityFolder.IdentityName));
 
+    /// <summary>Whether a daemon's certificate is still valid, and is of the authority that has signed its node's.
+    /// </summary>
+    public static bool IsCurrent(Credentials node, string folder)
+    {
+        try
+        {
+            return new IdentityFolder(folder).Current is { } own
+                && own.Own.JudgeTime(DateTimeOffset.UtcNow) is null
+                && own.Issuer == node.Issuer;
+        }
+        catch (IOException)
+        {
+            return false; // damaged
+        }
+    }
+
     private static IdentityFolder OpenOrClear(string folder)
     {
         try

@@ -97,7 +97,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.code }}: a disk hangs, or stays far slower than its peers"
-          description: "'storage health --detail' names host, device and serial, and tells whether it is set aside."
+          description: "'storage health --detail' names host, device and serial, and tells whether it is marked down."
       - alert: StorageDiskDamage
         expr: increase(storage_osd_read_errors_total[10m]) > 0 or increase(storage_osd_write_losses_total[10m]) > 0
         labels: {severity: warning}
@@ -115,7 +115,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.code }}: the file system of an OSD's database runs out of room"
-          description: "'storage osd df' tells where. Without room the OSD steps aside, and its PGs lack a copy."
+          description: "'storage osd df' tells where. Without room the OSD is marked down; its PGs lack a copy."
       - alert: StorageDataDamaged
         expr: max by (cluster) (storage_health_check{code=~"PG_DAMAGED|OBJECT_UNFOUND|DATA_LOST"}) > 0
         for: 1m

@@ -93,6 +93,7 @@ internal sealed class StatisticsReports(
             CommitLatency = NewCommits(),
             Traffic = counters.Pools,
             Device = state.Options.Device,
+            IsUnconverted = state.Options.IsUnconverted,
             Database = database.Space,
             Disks = state.Options.Disks(),
             EmptyDisks = state.Options.EmptyDisks(),

@@ -81,7 +81,7 @@ internal sealed partial class DatabaseRoom(OsdState state)
         [LoggerMessage(
             20,
             LogLevel.Warning,
-            "{Osd} has {MiB} MiB left for its database: it steps aside if the other copies can go on, until there is "
+            "{Osd} has {MiB} MiB left for its database: it goes down if the other copies can go on, until there is "
                 + "room in the file system of its folder 'db'"
         )]
         public static partial void Exhausted(ILogger logger, OsdId osd, long miB);

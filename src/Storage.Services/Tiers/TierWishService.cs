@@ -87,7 +87,7 @@ public sealed class TierWishService
         await Wishes.ChangeAsync([new WishChange(bucket.WishSubject, wish, bucket.Name)], cancellation);
         if (wish != TierWish.Auto && !Map.Pools.Any(pool => ProtectedPools.IsOfS3(pool) && HasTiers(pool)))
         {
-            caller.Warn("no pool of S3 has several tiers, so the wish has no effect until one has");
+            caller.Warn("no pool of S3 has several tiers, so the preference has no effect until one has");
         }
 
         return BucketService.Describe(bucket with { Wish = wish });
@@ -174,7 +174,7 @@ public sealed class TierWishService
         }
         else if (wish != TierWish.Auto)
         {
-            caller.Warn($"volume {moved.Name} has lost its wish for the {TierWishes.Text(wish)} tier");
+            caller.Warn($"volume {moved.Name} has lost its preference for the {TierWishes.Text(wish)} tier");
         }
 
         await Wishes.RefreshAsync(moved, cancellation);
@@ -234,8 +234,9 @@ public sealed class TierWishService
             ),
             TierWish.Slow when !HasRoomForTenant(volume) => throw new ServiceException(
                 ErrorCode.Full,
-                $"the identities of a namespace may give {TierWishes.MostOfTenant} volumes a wish, while the cluster "
-                    + $"has fewer than {TierWishes.MostWishes / 2} wishes: ask an operator to give the namespace one"
+                $"the identities of a namespace may give {TierWishes.MostOfTenant} volumes a tier preference, while "
+                    + $"the cluster has fewer than {TierWishes.MostWishes / 2}: ask an operator to give the "
+                    + "namespace one"
             ),
             _ => wish,
         };
@@ -245,7 +246,7 @@ public sealed class TierWishService
     {
         if (wish != TierWish.Auto && Map.FindPool(pool) is { } found && !HasTiers(found))
         {
-            caller.Warn($"pool {found.Name} has one tier, so the wish has no effect until it has several");
+            caller.Warn($"pool {found.Name} has one tier, so the preference has no effect until it has several");
         }
     }
 }

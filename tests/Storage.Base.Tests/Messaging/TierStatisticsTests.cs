@@ -9,6 +9,7 @@ public sealed class TierStatisticsTests
     private static readonly TierStatistics s_figures = new()
     {
         Heat = [new HeatBucket(70, 4 << 20, 900), new HeatBucket(3, 1 << 30, 2)],
+        Sample = 15,
         Requests = 1,
         RequestBytes = 2,
         RecentRequestsPerDay = 3,
@@ -40,7 +41,7 @@ public sealed class TierStatisticsTests
         for (int round = 0; round < 2000; round++)
         {
             byte[] damaged = [.. report];
-            damaged[^random.Next(1, 170)] = (byte)random.Next(256);
+            damaged[^random.Next(1, 191)] = (byte)random.Next(256);
             try
             {
                 foreach (HeatBucket bucket in OsdStatistics.Decode(damaged).Tiers.Values.SelectMany(one => one.Heat))

@@ -125,6 +125,29 @@ public sealed class HeatMoveTests
     }
 
     [Fact]
+    public void The_gateways_polling_is_neither_heat_nor_a_clients_request()
+    {
+        var world = new TierWorld([]);
+        string[] records = ["volume_header.0000000000001234", "volume_gateway.a", "volume_jobs", "usage_ledger"];
+        foreach (string name in records)
+        {
+            world.Write(name);
+            world.Execute(name, new ObjectOperation().Add(OperationCode.Read, 0, 100));
+        }
+
+        world.Write(NameOf(0));
+        world.Write("an application's object");
+        world.Execute(NameOf(0), new ObjectOperation().Add(OperationCode.Read, 0, 100));
+
+        world.AwaitReports();
+        Assert.Equal(3, world.Reports(Owner).Sum(one => one.Requests));
+        Assert.InRange(world.Reports(Owner).Sum(one => one.Sample ?? 0), 1, 3);
+        OsdStatistics[] reports = [.. world.Cluster.Monitor.Statistics.Values];
+        Assert.Equal((1, 2), (reports.Sum(one => one.ClientReads), reports.Sum(one => one.ClientWrites)));
+        Assert.Equal(3, reports.SelectMany(one => one.Traffic.Values).Sum(one => one.Reads + one.Writes));
+    }
+
+    [Fact]
     public void A_pool_without_tiers_reports_which_share_of_its_data_gets_the_requests()
     {
         var world = new TierWorld([]);

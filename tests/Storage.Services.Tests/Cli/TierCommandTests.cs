@@ -52,5 +52,8 @@ public sealed class TierCommandTests
             MoreFlashBytes = 1UL << 40,
         };
         Assert.StartsWith(advice, HeatAdvice.SentencesOf(heat).Last());
+
+        (heat.SmallSample, heat.CountedRequests) = (true, 96);
+        Assert.Contains("only 96 requests, too few", Assert.Single(HeatAdvice.SentencesOf(heat)));
     }
 }

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Google.Protobuf;
+using Grpc.Core;
 using Storage.Cluster;
 using Storage.Nodes.Processes;
 using Storage.Rpc.Admin;
@@ -34,6 +35,23 @@ public sealed class DaemonIdentityFileTests : IDisposable
         Assert.Equal(first, Certify());
         File.WriteAllText(Path.Combine(_osd, "identity.pem"), "damaged");
         Assert.NotEqual(first, Certify());
+    }
+
+    [Fact]
+    public void AStartWithoutAQuorumIsToldOnlyOfADaemonWhoseIdentityDoesNotWork()
+    {
+        Assert.True(IsTold(StatusCode.Unavailable));
+        Certify();
+        Assert.False(IsTold(StatusCode.Unavailable));
+        Assert.True(IsTold(StatusCode.PermissionDenied));
+        File.WriteAllText(Path.Combine(_osd, "identity.pem"), "damaged");
+        Assert.True(IsTold(StatusCode.DeadlineExceeded));
+
+        bool IsTold(StatusCode code) =>
+            DaemonConfinement.IsWorthTelling(
+                new RpcException(new Status(code, "")),
+                DaemonIdentity.IsCurrent(_node.Current!, _osd)
+            );
     }
 
     [Fact]

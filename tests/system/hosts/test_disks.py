@@ -33,8 +33,8 @@ class Disks(HostsCase):
     def fill(self, megabytes: int = 200) -> None:
         self.on(1, self.qemu(1, self.data, "demo", f"write -P 5 0 {megabytes}M"))
 
-    def whole(self, host: int = 1) -> None:
-        self.healthy(host)
+    def whole(self, host: int = 1, but: tuple[str, ...] = ()) -> None:
+        self.healthy(host, but)
         self.on(host, self.qemu(host, self.data, "demo", "read -P 5 0 200M"))
 
     def osds(self) -> dict[int, dict[str, Any]]:
@@ -130,7 +130,8 @@ class Disks(HostsCase):
         self.healthy()
 
         def reinstall() -> None:
-            self.hosts("reinstall", "--package", os.environ["PACKAGE"], "host2")
+            self.hosts("reinstall", "host2")
+            self.on(2, "dpkg --status storage")
             join = self.on(1, "storage token create").strip() + " --location rack=rack1 2>&1"
             self.refused(2, join, "'storage mon rm host2' and 'storage auth rm node.host2'")
             self.on(1, "storage mon rm host2; storage auth rm node.host2")
@@ -280,18 +281,24 @@ class Disks(HostsCase):
         self.healthy()
         self.on(4, "storage upgrade next")
         until("the end of the upgrade", lambda: subprocess.run(self.enter(1, "storage upgrade finish")).returncode == 0)
+        self.assertIn("DAEMON_NODE_RIGHTS", self.codes())
+        for host in 1, 2, 3, 4:
+            self.assertEqual(f"host{host}", self.ask(host, "upgrade status")["next_node"])
+            self.on(host, "storage upgrade next")
+        self.assertEqual(["osd.0", "osd.1", "osd.2", "osd.3"], self.ask(1, "upgrade status")["unconverted_osds"])
+        old_disks = ("OSD_NOT_CONVERTED",)
 
         store = self.osds()[0]["uuid"]
         self.cut_at_each_step(1, "storage osd convert 0 --fast /dev/rdb --yes-i-really-mean-it")
         self.assertEqual(store, self.osds()[0]["uuid"])
-        self.whole()
+        self.whole(but=old_disks)
         self.refused(2, "storage osd convert 1 --drain --db-size 1MiB", "--db-size")
         self.assertTrue(self.osds()[1]["in"])
         self.cut_at_each_step(2, "storage osd convert 1")
         self.assertFalse(self.ask(2, "osd convert 1")["changed"])
         for host, osd in (1, 0), (2, 1):
             self.on(host, f"storage osd deactivate {osd}; rm -rf /var/lib/storage/removed; storage osd activate --all")
-            self.whole()
+            self.whole(but=old_disks)
 
         # The folder of an old disk is lost.
         self.on(3, "storage osd deactivate 2; rm -r /var/lib/storage/removed")
@@ -299,7 +306,7 @@ class Disks(HostsCase):
         self.refused(3, "storage osd activate --all", way_out)
         self.refused(3, "storage osd add /dev/rda --wipe", way_out)
         self.on(3, way_out)
-        self.whole(3)
+        self.whole(3, old_disks)
 
         # An old disk is pulled out, and moves with its folder.
         self.on(4, "storage node stop")

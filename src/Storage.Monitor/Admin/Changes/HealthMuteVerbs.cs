@@ -1,4 +1,3 @@
-using System.Globalization;
 using Storage.Cluster;
 using Storage.Monitor.Core;
 using Storage.Monitor.Status;
@@ -7,7 +6,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Monitor.Admin;
 
 /// <summary>The admin methods that mute and unmute health checks.</summary>
-internal sealed class HealthMuteVerbs(MapLeader leader)
+internal sealed class HealthMuteVerbs(MapLeader leader, Func<QuorumView> quorum, Func<TimeSpan> clock)
 {
     /// <summary>Adds the methods.</summary>
     public void AddTo(AdminVerbs verbs)
@@ -30,9 +29,11 @@ internal sealed class HealthMuteVerbs(MapLeader leader)
         }
 
         RequireCheck(request.Code);
+        MuteScope? scope = request.Sticky ? null : leader.Mutes.Begin(request.Code, quorum(), clock());
         SetMute(
             request.Code,
             draft => request.DurationSeconds == 0 ? 0 : draft.ClockMilliseconds + request.DurationSeconds * 1000L,
+            scope,
             reply
         );
     }
@@ -46,7 +47,7 @@ internal sealed class HealthMuteVerbs(MapLeader leader)
             RequireCheck(code);
         }
 
-        SetMute(code, null, reply);
+        SetMute(code, null, null, reply);
     }
 
     private static void RequireCheck(string code)
@@ -57,27 +58,28 @@ internal sealed class HealthMuteVerbs(MapLeader leader)
         }
     }
 
-    private void SetMute(string code, Func<MapDraft, long>? until, AdminReplyTo reply)
-    {
-        string key = HealthMutes.KeyOf(code);
+    private static string TermsOf(MuteScope? scope) =>
+        scope switch
+        {
+            null => "the mute stays if the check clears or gets worse",
+            { IsInAdvance: true } => "the check is not raised now; the mute covers what it names in its first minute, "
+                + "and ends when it then clears or gets worse",
+            _ => "the mute ends when the check clears or gets worse",
+        };
+
+    private void SetMute(string code, Func<MapDraft, long>? until, MuteScope? scope, AdminReplyTo reply) =>
         leader.Change(
             (draft, _) =>
             {
-                string? value = until?.Invoke(draft).ToString(CultureInfo.InvariantCulture);
-                if (draft.GetConfiguration(key) == value)
+                if (!HealthMutes.Set(draft, code, until?.Invoke(draft), scope))
                 {
                     return Verdict.NoChange;
                 }
 
-                draft.SetConfiguration(key, value);
-                draft.Log(
-                    EventLevel.Info,
-                    "admin",
-                    value is null ? $"health check {code} unmuted" : $"health check {code} muted"
-                );
+                draft.Log(EventLevel.Info, "admin", $"health check {code} {(until is null ? "unmuted" : "muted")}");
                 return Verdict.Drafted;
             },
-            reply
+            reply,
+            () => until is null ? "" : TermsOf(scope)
         );
-    }
 }

@@ -127,7 +127,7 @@ internal sealed class AuthorityVerbs(MapLeader leader, Func<MirrorHealth?> mirro
             {
                 Replacement = new(now.LastStep, [now.Certificates[1]]),
             },
-            "the old authority is trusted no longer"
+            $"the cluster trusts the old authority no longer, but clients do until you {AuthorityProgress.LastRound}"
         );
     }
 

@@ -179,8 +179,18 @@ internal sealed class IdentityVerbs(MapLeader leader)
             );
         }
 
-        return (draft.Security.Without(entity.Name), $"identity {entity.Name} withdrawn");
+        return (draft.Security.Without(entity.Name), $"identity {entity.Name} withdrawn{HintAtHost(draft, entity)}");
     }
+
+    // An operator may have placed the host in a rack, and may bring the node back, so the host is not removed unasked.
+    private static string HintAtHost(MapDraft draft, Entity entity) =>
+        entity.Rights.IsNode
+        && entity.Name[Entity.NodePrefix.Length..] is var host
+        && draft.Crush.TryGetItemId(host, out int id)
+        && id < 0
+        && !draft.Osds.Any(osd => draft.Crush.GetFailureDomain(osd.Id.Value, "host") == host)
+            ? $"; its empty host stays in 'osd tree' until you run 'storage osd crush remove {host}'"
+            : "";
 
     private static bool Runs(Entity entity, Cluster.OsdInfo osd) =>
         entity.Addresses.Contains(osd.Address.Host) && DaemonNames.MayRunOsd(entity.Name, (ulong)osd.Id.Value);

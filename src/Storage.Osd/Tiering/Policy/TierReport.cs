@@ -53,6 +53,7 @@ internal sealed class TierReport(
             pools[pool] = new TierStatistics
             {
                 Heat = heat.Histogram,
+                Sample = (long)Math.Max(0, heat.Heat),
                 Requests = heat.Requests,
                 RequestBytes = heat.RequestBytes,
                 RecentRequestsPerDay = heat.RecentRequestsPerDay,
