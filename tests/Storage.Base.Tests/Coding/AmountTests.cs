@@ -37,7 +37,7 @@ public sealed class AmountTests
     [InlineData("1.5", "not a whole number")]
     [InlineData("1,5TiB", "write 1.5TiB.")]
     [InlineData("1,000,000", "write 1000000.")]
-    [InlineData("1,000G", "write 1000G if the comma groups thousands, or 1.000G if")]
+    [InlineData("1,000G", "write 1000G if the comma groups thousands, or 1G if")]
     public void WhatIsNoSizeIsRefusedWithAdvice(string text, string advice) =>
         ExpectRefusal(advice, () => Amount.ParseBytes(text));
 

@@ -61,7 +61,7 @@ public sealed class DurationTests
     [InlineData("6M", "6mo for months", "6min for minutes")]
     [InlineData("1y6m", "6mo for months", "6min for minutes")]
     [InlineData("30", "30d for days", "30s for seconds")]
-    [InlineData("1,000d", "1000d if", "1.000d if")]
+    [InlineData("1,000d", "1000d if", "or 1d if")]
     public void ATimeToKeepDataIsRefusedWithBothReadings(string text, string one, string other)
     {
         string refusal = Assert.Throws<OperatorException>(() => Durations.ParseKept(text)).Message;

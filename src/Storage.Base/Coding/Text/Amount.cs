@@ -64,7 +64,7 @@ public static class Amount
                 throw TypedNumber.TwoReadings(
                     text,
                     $"{number.Digits.Replace(".", "", StringComparison.Ordinal)} if the point groups thousands",
-                    $"{number.Digits.Split('.')[0]} if it is the decimal sign"
+                    $"{TypedNumber.WithoutZeroes(number.Digits)} if it is the decimal sign"
                 );
             }
 

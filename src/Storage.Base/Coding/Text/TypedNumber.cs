@@ -62,7 +62,7 @@ internal readonly record struct TypedNumber(string Digits, decimal Value, string
         }
 
         string whole = Shown(string.Concat(groups) + all[digits.Length..]);
-        string fraction = Shown(string.Join('.', groups) + all[digits.Length..]);
+        string fraction = Shown(WithoutZeroes(string.Join('.', groups)) + all[digits.Length..]);
         throw HasThousands(digits, ',')
             ? TwoReadings(text, $"{whole} if the comma groups thousands", $"{fraction} if it is the decimal sign")
             : new OperatorException($"{Quote(text)} has a comma: write {(groups.Length == 2 ? fraction : whole)}.");
@@ -74,6 +74,10 @@ internal readonly record struct TypedNumber(string Digits, decimal Value, string
     /// <param name="other">The same for the second.</param>
     public static OperatorException TwoReadings(string text, string one, string other) =>
         new($"{Quote(text)} can be read in two ways: write {one}, or {other}.");
+
+    /// <summary>Drops the zeroes that end a fraction, so that advice such as <c>1.000</c> is not doubtful itself.
+    /// </summary>
+    public static string WithoutZeroes(string fraction) => fraction.TrimEnd('0').TrimEnd('.');
 
     /// <summary>A text for a message: in quotes, on one line, and of bounded length.</summary>
     public static string Quote(string text) => $"'{Shown(text)}'";
