@@ -104,6 +104,9 @@ public sealed class Repository : IDisposable
         }
     }
 
+    /// <summary>Which backups the public lists have. The collection of garbage counts all of them.</summary>
+    public Func<BackupName, bool> Shows { get; set; } = static _ => true;
+
     /// <summary>Lists the backups, oldest first.</summary>
     /// <param name="volume">Only this volume's; null for all.</param>
     /// <param name="cancellation">Gives up.</param>
@@ -112,7 +115,10 @@ public sealed class Repository : IDisposable
         // The sessions come second, because one says that it is finishing before it writes its backup.
         List<BackupName> all = await ListAllAsync(cancellation, volume);
         SessionList sessions = await SessionList.ReadAsync(Bucket, cancellation);
-        return [.. all.Where(backup => !sessions.IsInDoubt(backup.Session)).OrderBy(backup => backup.Time)];
+        return
+        [
+            .. all.Where(backup => Shows(backup) && !sessions.IsInDoubt(backup.Session)).OrderBy(backup => backup.Time),
+        ];
     }
 
     /// <summary>Lists backups by volume, and each volume's oldest first. It reads no further than its caller.</summary>
@@ -128,7 +134,7 @@ public sealed class Repository : IDisposable
         SessionList sessions = await SessionList.ReadAsync(Bucket, cancellation);
         await foreach (string key in Bucket.ListAsync(BackupName.Folder + volumes, after, cancellation))
         {
-            if (BackupName.Parse(key) is { } name && !sessions.IsInDoubt(name.Session))
+            if (BackupName.Parse(key) is { } name && Shows(name) && !sessions.IsInDoubt(name.Session))
             {
                 yield return name;
             }

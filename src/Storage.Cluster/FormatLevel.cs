@@ -109,6 +109,10 @@ public static class FormatLevel
     /// <summary>Objects may have ranges that are lost; older OSDs would serve those as zeroes.</summary>
     public const byte LostRanges = SickDisks;
 
+    /// <summary>Identities say in which epoch they were made, and monitors withdraw the rights to a namespace that is
+    /// removed. Older monitors would do neither.</summary>
+    public const byte IdentityEpochs = SickDisks;
+
     /// <summary>An OSD without room need not recover an object before that is removed, and need not lead meanwhile.
     /// Older ones would go on missing the object.</summary>
     public const byte MissedRemovals = SickDisks;

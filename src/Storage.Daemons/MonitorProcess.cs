@@ -96,6 +96,8 @@ public sealed class MonitorProcess(
         _keeper = context.NewKeeper(() => _daemon.Map);
         _keeper.Chore = ending => home.HoldAuthorityAsync(_keeper, ending);
         _keeper.Start();
+        _view = new ClusterObserver(context, folder, _daemon) { TakesFaults = faultFolder is not null };
+        _daemon.PoolGuard = new DependentsGuard(_view);
         _admin = await MonitorAdminServer
             .StartAsync(
                 _daemon,
@@ -111,7 +113,7 @@ public sealed class MonitorProcess(
                 CancellationToken.None
             )
             .ConfigureAwait(false);
-        ServeWeb(_daemon, _thread);
+        ServeWeb(_daemon, _thread, _view);
         _faults = points is null ? null : FaultSocket.TryStart(context, _thread, points, faultFolder!);
         await joining.AwaitAsync(_thread, () => _daemon.LeaderId != 0).ConfigureAwait(false);
         context.Log.LogInformation(
@@ -181,22 +183,21 @@ public sealed class MonitorProcess(
         }
     }
 
-    private void ServeWeb(MonitorDaemon daemon, LoopThread thread)
+    private void ServeWeb(MonitorDaemon daemon, LoopThread thread, ClusterObserver view)
     {
-        _view = new ClusterObserver(context, folder, daemon) { TakesFaults = faultFolder is not null };
-        _view.Start();
-        _mirrors = new MirrorService(_view, daemon);
+        view.Start();
+        _mirrors = new MirrorService(view, daemon);
         _mirrors.Start();
-        var metrics = new MonitorMetrics(_view, daemon, thread, _mirrors);
-        var pages = new Lazy<RequestDelegate>(() => dashboard(_view));
+        var metrics = new MonitorMetrics(view, daemon, thread, _mirrors);
+        var pages = new Lazy<RequestDelegate>(() => dashboard(view));
         _web = new DaemonWeb(context, () => daemon.Map)
         {
             Metrics = metrics.WriteAsync,
             CephMetrics = metrics.WriteAsCephAsync,
             FindTargets = async () =>
             {
-                await _view.FindTargetsAsync(CancellationToken.None);
-                return _view.Targets.All;
+                await view.FindTargetsAsync(CancellationToken.None);
+                return view.Targets.All;
             },
             Rest = call =>
                 call.Request.Path == "/metrics/targets" ? metrics.ListTargetsAsync(call)

@@ -44,7 +44,9 @@ internal sealed class Logins(ClusterObserver view)
         }
 
         string token = RandomNumberGenerator.GetHexString(64);
-        _sessions[token] = (who, DateTimeOffset.UtcNow + s_lifetime);
+
+        // With the epoch, the session is void for a later user of this name, also if the password is the same.
+        _sessions[token] = (who with { Since = view.Map.Epoch }, DateTimeOffset.UtcNow + s_lifetime);
         call.Response.Cookies.Append(
             CookieOf(call),
             token,

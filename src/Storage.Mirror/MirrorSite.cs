@@ -38,7 +38,7 @@ public sealed record MirrorSite(
     public MirrorTable<Invitation> Invitations => new(Client, Pool, "invitation/");
 
     /// <summary>Pools all of whose volumes are mirrored.</summary>
-    public MirrorTable<MirrorPlan> Pools => new(Client, Pool, "pool/");
+    public MirrorTable<MirrorPlan> Pools => PoolsOf(Client, Pool);
 
     /// <summary>Why the last work on a mirror has failed.</summary>
     public MirrorTable<string> Problems => new(Client, Pool, "problem/");
@@ -55,6 +55,9 @@ public sealed record MirrorSite(
 
     /// <summary>The records of the mirrors in a pool, for those who have no site.</summary>
     public static MirrorTable<MirrorRecord> MirrorsOf(IObjectClient client, long pool) => new(client, pool, "mirror/");
+
+    /// <summary>The plans of whole pools, for those who have no site.</summary>
+    public static MirrorTable<MirrorPlan> PoolsOf(IObjectClient client, long pool) => new(client, pool, "pool/");
 
     internal async Task<MirrorPeer> GetPeerAsync(Guid fsid, CancellationToken cancellation) =>
         await Peers.FindAsync(fsid.ToString(), cancellation)

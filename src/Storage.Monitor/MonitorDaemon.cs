@@ -108,6 +108,9 @@ public sealed class MonitorDaemon : IDisposable
         set => _parts.Status.UncountedBuckets = value;
     }
 
+    /// <summary>Asked before the admin API removes or renames a pool; null where nothing reads the pools.</summary>
+    public Admin.IPoolGuard? PoolGuard { get; set; }
+
     /// <summary>What this process has found out about jobs and schedules, for health. Set on any thread.</summary>
     public JobHealth Jobs
     {

@@ -71,7 +71,6 @@ internal sealed class MonitorParts
         MapLeader leader = context.Leader;
         new AdminQueries(context.State, leader, Status.View, () => context.Loop.Now).AddTo(verbs);
         MapVerbs.AddTo(verbs, leader, () => context.Loop.Now, Status.View, random);
-        new IdentityVerbs(leader).AddTo(verbs);
         new AuthorityVerbs(leader, () => Status.Mirrors).AddTo(verbs);
         new DaemonVerbs(leader).AddTo(verbs);
         new JoinVerbs(leader).AddTo(verbs);

@@ -116,6 +116,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>The passphrases of encrypted volumes.</summary>
     public VolumeKeyService Keys => field ??= new(context);
 
+    /// <summary>Looks after what depends on a pool or an identity that is removed.</summary>
+    public DependentService Dependents => context.Dependents;
+
     /// <summary>Namespaces and their quotas.</summary>
     public NamespaceService Namespaces => field ??= new(context);
 

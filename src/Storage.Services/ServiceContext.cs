@@ -56,6 +56,9 @@ public sealed class ServiceContext
     /// <summary>Limits the work on backups that no job counts.</summary>
     internal BackupLimits BackupLimits { get; } = new();
 
+    /// <summary>Knows what depends on what.</summary>
+    internal DependentService Dependents => field ??= new(this);
+
     /// <summary>Decides what callers may do.</summary>
     public CallerRights Rights => field ??= new(Store);
 }

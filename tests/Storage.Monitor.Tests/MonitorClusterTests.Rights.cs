@@ -16,7 +16,7 @@ public sealed partial class MonitorClusterTests
         + "PoolTrashList";
     private const string Volumes =
         "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
-    private const string Data = $"{Volumes} VolumeRelease";
+    private const string Data = $"{Volumes} VolumeRelease NamespaceRetire";
     private const string Buckets = "TierWishSet"; // a request that names no pool is about a bucket
     private const string Osds = "OsdCreate OsdOut OsdIn OsdReweight OsdPurge OsdMove OsdSetDevice";
     private const string Changes =

@@ -66,7 +66,13 @@ public sealed class DownPoolTests : IDisposable
             await _backups.AddTargetAsync();
             _client.Down.Add("slow");
             Assert.True(
-                (await _services.BackupTargets.RemoveAsync(new() { Name = "store" }, Caller.Self, default)).Removed
+                (
+                    await _services.BackupTargets.RemoveAsync(
+                        new() { Name = "store", SkipUnreadable = true },
+                        Caller.Self,
+                        default
+                    )
+                ).Removed
             );
             _client.Down.Clear();
             await FailsAsync(ErrorCode.NotFound, ListAsync());

@@ -356,12 +356,20 @@ internal static class PoolCommands
         {
             name,
             now,
+            WaiverOptions.SkipUnreadable,
+            WaiverOptions.AbandonDependents,
             sure,
         }.Does(
             async (run, cancellation) =>
             {
+                Services.Waiver waiver = WaiverOptions.Of(run);
                 if (!run.Get(sure))
                 {
+                    await run.DoAsync(
+                        (services, caller) =>
+                            services.Dependents.CheckPoolRemovalAsync(run.Get(name), waiver, caller, cancellation),
+                        cancellation
+                    );
                     PoolListReply pools = await run
                         .Admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation)
                         .ConfigureAwait(false);
@@ -378,7 +386,24 @@ internal static class PoolCommands
                     );
                 }
 
-                ChangeReply reply = await PoolRemoval.RemoveAsync(run.Admin, run.Get(name), run.Get(now), cancellation);
+                ChangeReply reply = await run.CallAsync(
+                    (services, caller) =>
+                        services.Dependents.RemovePoolAsync(
+                            run.Get(name),
+                            waiver,
+                            isChecked =>
+                                PoolRemoval.RemoveAsync(
+                                    run.Admin,
+                                    run.Get(name),
+                                    run.Get(now),
+                                    isChecked,
+                                    cancellation
+                                ),
+                            caller,
+                            cancellation
+                        ),
+                    cancellation
+                );
                 run.Print(reply, reply.Message);
             }
         );

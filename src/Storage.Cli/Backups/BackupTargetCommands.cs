@@ -149,10 +149,15 @@ internal static class BackupTargetCommands
         )
         {
             name,
+            WaiverOptions.SkipUnreadable,
         }.Does(
             async (run, cancellation) =>
             {
-                var request = new RemoveBackupTargetRequest { Name = run.Get(name) };
+                var request = new RemoveBackupTargetRequest
+                {
+                    Name = run.Get(name),
+                    SkipUnreadable = run.Get(WaiverOptions.SkipUnreadable),
+                };
                 RemoveBackupTargetReply reply = await run.CallAsync(
                     (services, caller) => services.BackupTargets.RemoveAsync(request, caller, cancellation),
                     cancellation

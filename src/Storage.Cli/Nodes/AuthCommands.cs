@@ -189,13 +189,19 @@ internal static class AuthCommands
             sure,
         }.Does(
             async (run, cancellation) =>
-                Print(
-                    run,
-                    await run.Admin.AuthRemoveAsync(
-                        new AuthNameRequest { Name = run.Get(s_name), Confirmed = run.Get(sure) },
-                        cancellationToken: cancellation
-                    )
-                )
+            {
+                var request = new AuthNameRequest { Name = run.Get(s_name), Confirmed = run.Get(sure) };
+                Print(run, await run.Admin.AuthRemoveAsync(request, cancellationToken: cancellation));
+                if (new IdentityFolder(run.Cluster.Folder).Current?.Own.Principal.Name != request.Name)
+                {
+                    List<string> left = await run.CallAsync(
+                        (services, caller) =>
+                            services.Dependents.ListLeftByIdentityAsync(request.Name, caller, cancellation),
+                        cancellation
+                    );
+                    left.ForEach(ServiceCalls.Warn);
+                }
+            }
         );
     }
 

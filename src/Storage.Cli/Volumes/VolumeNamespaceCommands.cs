@@ -162,13 +162,23 @@ internal static class VolumeNamespaceCommands
     private static Verb Remove()
     {
         Argument<string> name = Name();
-        return new Verb("rm", "Removes a namespace without volumes.", "storage volume namespace rm fast/shop")
+        return new Verb(
+            "rm",
+            "Removes an empty namespace, and ends the rights to it.",
+            "storage volume namespace rm fast/shop"
+        )
         {
             name,
+            WaiverOptions.SkipUnreadable,
         }.Does(
             async (run, cancellation) =>
             {
-                var request = new RemoveNamespaceRequest { Namespace = run.Get(name), MustExist = true };
+                var request = new RemoveNamespaceRequest
+                {
+                    Namespace = run.Get(name),
+                    MustExist = true,
+                    SkipUnreadable = run.Get(WaiverOptions.SkipUnreadable),
+                };
                 await run.CallAsync(
                     (services, caller) => services.Namespaces.RemoveAsync(request, caller, cancellation),
                     cancellation

@@ -86,23 +86,16 @@ public sealed record ClusterSecurity
     /// <param name="from">Its old name.</param>
     /// <param name="to">Its new one.</param>
     /// <returns>The changed copy.</returns>
-    public ClusterSecurity WithPoolRenamed(string from, string to)
-    {
-        ClusterSecurity renamed = this;
-        foreach (
-            Entity entity in Entities.Values.Where(entity =>
-                from != to && entity.Rights.Items.Any(item => item.Pool == from)
-            )
-        )
-        {
-            IEnumerable<Capability> items = entity.Rights.Items.Select(item =>
-                item.Pool == from ? item with { Pool = to } : item
-            );
-            renamed = renamed.With(entity with { Rights = new Capabilities([.. items.Distinct()]) });
-        }
+    public ClusterSecurity WithPoolRenamed(string from, string to) =>
+        from == to ? this : WithOtherPool(item => item.Pool == from, to);
 
-        return renamed;
-    }
+    /// <summary>Lets the capabilities that name a namespace lead nowhere. They are not dropped, because an identity
+    /// has at least one.</summary>
+    /// <param name="pool">The pool's name.</param>
+    /// <param name="name">The namespace.</param>
+    /// <returns>The changed copy.</returns>
+    public ClusterSecurity WithoutNamespace(string pool, string name) =>
+        WithOtherPool(item => item.Pool == pool && item.Namespace == name, TrashMark.AliasOf(0));
 
     /// <summary>Packs what has changed.</summary>
     /// <param name="before">Since this; <see cref="None"/> for everything.</param>
@@ -150,6 +143,20 @@ public sealed record ClusterSecurity
     }
 
     private delegate T RecordReader<T>(string name, ref WireReader reader);
+
+    private ClusterSecurity WithOtherPool(Func<Capability, bool> applies, string pool)
+    {
+        ClusterSecurity changed = this;
+        foreach (Entity entity in Entities.Values.Where(entity => entity.Rights.Items.Any(applies)))
+        {
+            IEnumerable<Capability> items = entity.Rights.Items.Select(item =>
+                applies(item) ? item with { Pool = pool } : item
+            );
+            changed = changed.With(entity with { Rights = new Capabilities([.. items.Distinct()]) });
+        }
+
+        return changed;
+    }
 
     private static void WriteChanges<T>(
         WireWriter writer,

@@ -36,6 +36,10 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
     /// disk.</summary>
     public uint AuthorityStep { get; init; }
 
+    /// <summary>The epoch in which a client's identity was made, which tells it from earlier ones of its name. Nodes
+    /// and identities from before <see cref="FormatLevel.IdentityEpochs"/> have none.</summary>
+    public Epoch Created { get; init; }
+
     /// <summary>Whether a text can name an entity.</summary>
     /// <param name="name">The text.</param>
     /// <returns>True if it can.</returns>
@@ -60,15 +64,20 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
         writer.WriteUInt32((uint)Lifetime.TotalSeconds);
         writer.WriteInt64(Expires);
         writer.WriteString(string.Join(' ', Addresses));
-        if (AuthorityStep > 0 || Rights.IsDaemon)
+        if (AuthorityStep > 0 || Rights.IsDaemon || Created != Epoch.None)
         {
             writer.WriteUInt32(AuthorityStep);
         }
 
-        if (Rights.IsDaemon)
+        if (Rights.IsDaemon || Created != Epoch.None)
         {
             writer.WriteString(Rights.ToString());
             writer.WriteString(Node);
+        }
+
+        if (Created != Epoch.None)
+        {
+            writer.WriteUInt32(Created.Value);
         }
 
         GrowingRecord.End(writer, start);
@@ -92,6 +101,7 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
                 {
                     Rights = Capabilities.Parse(record.ReadString()),
                     Node = record.ReadString(),
+                    Created = new Epoch(record.Remaining > 0 ? record.ReadUInt32() : 0),
                 };
         }
         catch (FormatException e)

@@ -80,7 +80,9 @@ public sealed record Principal(string Name, string Key, EntityRole Role = Entity
         return principal;
     }
 
-    // A certificate's key is a fingerprint, so it is never the name of a node.
+    // A certificate's key is a fingerprint, so it is never the name of a node. A certificate or a login from
+    // before the identity was made belongs to an earlier identity of that name, even if the key is the same.
     private bool IsHolderOf(Entity entity) =>
-        entity.Keys.Contains(Key) || (entity.Rights.IsDaemon && entity.Node == Key);
+        (entity.Keys.Contains(Key) || (entity.Rights.IsDaemon && entity.Node == Key))
+        && (Since == Epoch.None || Since >= entity.Created);
 }

@@ -50,8 +50,15 @@ internal static class ClusterButtons
             TextOf(await admin.AuthCapsAsync(new() { Name = run.Subject, Allow = { run.Change.Option("allow") } }))
         ),
         Of("auth rm", Privilege.Admin, "!{name}", async (admin, run) =>
-            TextOf(await admin.AuthRemoveAsync(new() { Name = run.Subject, Confirmed = run.Change.Insists }))
-        ),
+        {
+            string done = TextOf(
+                await admin.AuthRemoveAsync(new() { Name = run.Subject, Confirmed = run.Change.Insists })
+            );
+            List<string> left = await run.CallAsync(services =>
+                services.Dependents.ListLeftByIdentityAsync(run.Subject, Services.Caller.Self, default)
+            );
+            return string.Join('\n', [done, .. left]);
+        }),
         Of("config set", Privilege.Admin, "{who} {key} {value}", ConfigureAsync),
         Of("config reset", Privilege.Admin, "{who} {key}", ConfigureAsync),
     ];

@@ -74,14 +74,33 @@ internal static class PoolButtons
         );
     }
 
-    private static async Task<string> RemoveAsync(MonitorClient admin, ChangeRun run) =>
-        run.Change.Insists
-            ? (await PoolRemoval.RemoveAsync(admin, run.Subject, run.Change.Has("now"), default)).Message
-            : throw new OperatorException(
-                $"this removes pool {run.Subject} with all of its data "
-                    + $"{await PoolRemoval.DescribeAsync(admin, run.Change.Has("now"), default)}; add {Change.Insist} "
-                    + "to do it."
+    private static async Task<string> RemoveAsync(MonitorClient admin, ChangeRun run)
+    {
+        bool now = run.Change.Has("now");
+        if (run.Change.Insists)
+        {
+            ChangeReply reply = await run.CallAsync(services =>
+                services.Dependents.RemovePoolAsync(
+                    run.Subject,
+                    Services.Waiver.None,
+                    isChecked => PoolRemoval.RemoveAsync(admin, run.Subject, now, isChecked, default),
+                    run.Caller,
+                    default
+                )
             );
+            return reply.Message;
+        }
+
+        await run.CallAsync(async services =>
+        {
+            await services.Dependents.CheckPoolRemovalAsync(run.Subject, Services.Waiver.None, run.Caller, default);
+            return true;
+        });
+        throw new OperatorException(
+            $"this removes pool {run.Subject} with all of its data "
+                + $"{await PoolRemoval.DescribeAsync(admin, now, default)}; add {Change.Insist} to do it."
+        );
+    }
 
     private static async Task<string> RestoreAsync(MonitorClient admin, ChangeRun run)
     {

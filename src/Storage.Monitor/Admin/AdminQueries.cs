@@ -412,6 +412,7 @@ internal sealed partial class AdminQueries(
                     && !TierWishes.IsKey(entry.Key)
                     && !SickMark.IsKey(entry.Key)
                     && !HealthMutes.IsScopeKey(entry.Key)
+                    && !entry.Key.StartsWith(RetiredNames.Keys, StringComparison.Ordinal)
                     && !entry.Key.StartsWith(VolumeTenants.Section, StringComparison.Ordinal)
                 )
             )

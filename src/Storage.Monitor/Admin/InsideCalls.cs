@@ -59,7 +59,7 @@ public sealed class InsideCalls(MonitorDaemon daemon, Cluster.Principal? caller 
     {
         try
         {
-            ReadOnlyMemory<byte> reply = await daemon.HandleAdminAsync(
+            ReadOnlyMemory<byte> reply = await daemon.HandleGuardedAsync(
                 new AdminRequest(method, request.ToByteArray()),
                 caller ?? daemon.Itself,
                 cancellation

@@ -30,6 +30,7 @@ internal static class MapVerbs
         new PoolSetVerb(leader).AddTo(verbs);
         new PoolSnapshotVerbs(leader).AddTo(verbs);
         new NamespaceVerbs(leader, random).AddTo(verbs);
+        new IdentityVerbs(leader).AddTo(verbs);
         new TierVerbs(leader).AddTo(verbs);
         new TierWishVerbs(leader).AddTo(verbs);
         new ConfigVerb(leader).AddTo(verbs);

@@ -106,7 +106,7 @@ internal sealed class PoolSetVerb(MapLeader leader)
                 Array.ForEach(others, draft.Set);
                 if (next.Name != pool.Name)
                 {
-                    draft.Security = draft.Security.WithPoolRenamed(pool.Name, next.Name);
+                    NameRetirement.OfRenamedPool(draft, pool, next.Name);
                     TierNames.RenameHiddenPools(draft, next);
                 }
 

@@ -106,8 +106,11 @@ internal static class PoolTrash
         [.. draft.Pools.Where(member => member.OwnerId == pool.Id)];
 
     // Capabilities name pools, and the next pool of this name must inherit none of them.
-    private static void TakeRightsAlong(MapDraft draft, PoolInfo pool) =>
+    private static void TakeRightsAlong(MapDraft draft, PoolInfo pool)
+    {
         draft.Security = draft.Security.WithPoolRenamed(pool.Name, TrashMark.AliasOf(pool.Id));
+        NameRetirement.OfRemovedPool(draft, pool);
+    }
 
     private static void Mark(MapDraft draft, PoolInfo pool, TrashMark? mark) =>
         Array.ForEach(FamilyOf(draft, pool), member => draft.Set(member with { Trash = mark }));

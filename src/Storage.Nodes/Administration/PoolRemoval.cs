@@ -19,11 +19,17 @@ public static class PoolRemoval
     }
 
     /// <summary>Removes a pool whose removal is confirmed. The reply says whether it can be restored.</summary>
+    /// <param name="admin">The monitors.</param>
+    /// <param name="pool">The pool's name.</param>
+    /// <param name="now">It skips the trash.</param>
+    /// <param name="isChecked">The caller has looked after its dependents, so the monitor need not.</param>
+    /// <param name="cancellation">Gives up.</param>
     /// <exception cref="RpcException">The monitors refuse, or do not answer.</exception>
     public static async Task<ChangeReply> RemoveAsync(
         MonitorClient admin,
         string pool,
         bool now,
+        bool isChecked,
         CancellationToken cancellation
     )
     {
@@ -36,7 +42,20 @@ public static class PoolRemoval
             Confirmed = true,
             Now = now && (await StateExport.ReadMapAsync(admin, cancellation)).Level >= FormatLevel.PoolTrash,
         };
-        ChangeReply reply = await admin.PoolRemoveAsync(request, cancellationToken: cancellation);
+        ChangeReply reply;
+        try
+        {
+            reply = await admin.PoolRemoveAsync(
+                new(request) { DependentsChecked = isChecked },
+                cancellationToken: cancellation
+            );
+        }
+        catch (RpcException e) when (isChecked && e.StatusCode == StatusCode.InvalidArgument)
+        {
+            // A monitor of release 1.4 does not know that field, and checks nothing anyway.
+            reply = await admin.PoolRemoveAsync(request, cancellationToken: cancellation);
+        }
+
         if (reply.Message.Length == 0)
         {
             reply.Message =

@@ -205,6 +205,7 @@ internal sealed class BackupAccess
                 cancellation,
                 s_keys
             );
+            repository.Shows = backup => !Rights.IsOfFormerHolder(backup);
             return await work(repository);
         });
 }

@@ -164,6 +164,22 @@ internal sealed record BackupTargetRecord(
             && (Allowed.Contains(place.Pool + OnlyRestore) || Allowed.Contains(place + OnlyRestore))
         );
 
+    /// <summary>The same target for other places, each with the access that it had; null drops a place.</summary>
+    public BackupTargetRecord WithPlaces(Func<BackupPlace, BackupPlace?> change) =>
+        this with
+        {
+            Allowed =
+            [
+                .. Allowed
+                    .Select(text =>
+                        change(PlaceOf(text)) is { } place ? place + (IsForRestores(text) ? OnlyRestore : "") : null
+                    )
+                    .OfType<string>()
+                    .Distinct()
+                    .Order(StringComparer.Ordinal),
+            ],
+        };
+
     /// <summary>Whether an entry of <see cref="Allowed"/> lets tenants only read.</summary>
     public static bool IsForRestores(string allowed) => allowed.EndsWith(OnlyRestore, StringComparison.Ordinal);
 

@@ -122,6 +122,15 @@ public sealed class BackupTargetService(ServiceContext context)
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
         BackupTargetRecord.CheckName(request.Name);
+        var change = new PlannedChange(ChangeKind.RemoveBackupTarget, request.Name)
+        {
+            Waiver = request.SkipUnreadable ? Waiver.Unreadable : Waiver.None,
+        };
+        if ((await _table.ListAsync(cancellation)).Targets.Exists(one => one.Name == request.Name))
+        {
+            await context.Dependents.SettleAsync(change, caller, cancellation);
+        }
+
         bool removed = false;
         while ((await _table.ListAsync(cancellation)).Targets.Find(one => one.Name == request.Name) is { } entry)
         {

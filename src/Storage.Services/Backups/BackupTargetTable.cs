@@ -63,6 +63,34 @@ internal sealed class BackupTargetTable(VolumeStore store)
         return round.Unread;
     }
 
+    /// <summary>Stores a target in another pool, and then takes it out of its own if that answers. It can be repeated.
+    /// </summary>
+    /// <param name="target">The target as it was read.</param>
+    /// <param name="value">Its value in the other pool.</param>
+    /// <param name="pool">That pool's id.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task MoveAsync(Entry target, byte[] value, long pool, CancellationToken cancellation)
+    {
+        // An interrupted move may have left an older value there.
+        var there = new RecordObject(
+            store.Client,
+            pool,
+            OperatorObjects.NameIn(store.Client.Map!, OperatorObjects.Targets)
+        );
+        if (!await there.TryChangeAsync(new RecordChanges().Set(target.Name, value), cancellation))
+        {
+            throw new ServiceException(ErrorCode.Conflict, $"the next pool of backup target {target.Name} was removed");
+        }
+
+        using var round = new PoolRound(store);
+        await round.EachAsync<Entry>(store.Client.Map!.Pools.Where(own => own.Id == target.Pool), async _ =>
+            await new BackupTargetTable(round.Store).TryReplaceAsync(target.Name, target, null, cancellation)
+                ? null
+                : target
+        );
+        await RenewCopiesAsync(cancellation);
+    }
+
     /// <summary>Stores or removes a target, if it still is what was read.</summary>
     /// <param name="name">Its name.</param>
     /// <param name="before">What was read; null if there was none.</param>

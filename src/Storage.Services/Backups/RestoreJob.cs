@@ -60,7 +60,14 @@ public sealed class RestoreJob(ServiceContext context) : JobKind<RestoreBackupRe
     )
     {
         RestoreWork work = await WorkAsync(request, run.Store, run.Caller, cancellation);
-        return VolumeReferences.ResultOf(await work.RunAsync(request, state, run));
+        VolumeInfo volume = await work.RunAsync(request, state, run);
+        if (volume.Name == BackupAccess.ParseBackup(state.Backup).Volume)
+        {
+            PlannedChange change = PlannedChange.Of(ChangeKind.RestoreBackup, volume) with { Series = work.Series };
+            await context.Dependents.SettleAsync(change, run.Caller, cancellation);
+        }
+
+        return VolumeReferences.ResultOf(volume);
     }
 
     /// <inheritdoc/>

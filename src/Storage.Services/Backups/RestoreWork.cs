@@ -20,6 +20,9 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
 
     private readonly LoopCalls _loop = new();
 
+    /// <summary>The series of the backup that was restored; null if it has none.</summary>
+    public string? Series { get; private set; }
+
     /// <summary>Checks that a restore can begin, and changes nothing.</summary>
     /// <returns>The backup's name with its exact time, and the <see cref="IImportSource.Identity"/> of it.</returns>
     public Task<(string Backup, string Identity)> CheckAsync(RestoreBackupRequest request)
@@ -65,6 +68,7 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
                 {
                     BackupName from = await BackupAccess.FindBackupAsync(repository, state.Backup, cancellation);
                     VolumeBackup content = await repository.ReadAsync(from, cancellation);
+                    Series = content.Series;
                     var source = new BackupSource(repository, from, content, access.Caller.Progress);
                     Dictionary<string, string> notes = InheritedNotes.Of(
                         content.Notes ?? new Dictionary<string, string>(),

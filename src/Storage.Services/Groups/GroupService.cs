@@ -137,7 +137,7 @@ public sealed class GroupService(ServiceContext context)
         );
     }
 
-    /// <summary>Removes a group. Its volumes and their snapshots stay.</summary>
+    /// <summary>Removes a group with its schedules. Its volumes and their snapshots stay.</summary>
     /// <exception cref="ServiceException">The group is mirrored.</exception>
     public async Task<RemoveGroupReply> RemoveAsync(
         RemoveGroupRequest request,
@@ -149,6 +149,12 @@ public sealed class GroupService(ServiceContext context)
         try
         {
             await RefuseLeavingMirrorAsync(await Groups.GetGroupAsync(name, cancellation), cancellation);
+            PoolInfo pool = await context.Store.Directory.FindPoolAsync(name, cancellation);
+            await (
+                name.Snapshot is null
+                    ? context.Dependents.SettleAsync(new(ChangeKind.RemoveGroup, name.Name, pool), caller, cancellation)
+                    : Task.CompletedTask
+            );
             await Groups.RemoveGroupAsync(name, cancellation);
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.MustExist)

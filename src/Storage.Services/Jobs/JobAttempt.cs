@@ -217,7 +217,7 @@ internal sealed class JobAttempt(
             );
         }
 
-        Caller caller = await Submitters.FindAsync(context, record.Job.Submitter, cancellation);
+        Caller caller = await Submitters.FindAsync(context, record.Job.Submitter, record.SubmitterEpoch, cancellation);
         if (!kind.ChecksRightsItself)
         {
             await kind.AuthorizeAsync(Request, caller, cancellation);

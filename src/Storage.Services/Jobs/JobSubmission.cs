@@ -72,6 +72,7 @@ internal sealed class JobSubmission
                 Created = Times.Text(context.Time.GetUtcNow()),
             },
             Subject = scope.Subject,
+            SubmitterEpoch = Submitters.EpochOf(context, caller),
             Request = stored.ToByteString(),
             HasBegun = !kind.HasFirstStep,
             IsPinned = isPinned,
@@ -205,6 +206,7 @@ internal sealed class JobSubmission
         {
             (record.State, record.HasBegun, record.Failures) = (state, _draft.Record.HasBegun, 0);
             (record.Job.Submitter, record.IsPinned) = (_draft.Job.Submitter, IsPinned);
+            record.SubmitterEpoch = _draft.Record.SubmitterEpoch;
             AddRequestKey(record);
         });
     }

@@ -15,9 +15,23 @@ internal static class Submitters
     public static bool IsOperator(ClusterMap map, string name) =>
         name.Length == 0 || map.Security.Entities.GetValueOrDefault(name) is { Rights.IsOperator: true };
 
+    /// <summary>The <see cref="Entity.Created"/> of the identity that <see cref="NameOf"/> names.</summary>
+    public static uint EpochOf(ServiceContext context, Caller caller) =>
+        context.Client.Map?.Security.Entities.GetValueOrDefault(NameOf(context, caller))?.Created.Value ?? 0;
+
+    /// <summary>Whether an identity is the one that a record means, and not a later one of its name. Commands of
+    /// release 1.4 store no epoch, and only those of operators write records.</summary>
+    public static bool IsSubmitter(Entity identity, uint epoch) =>
+        identity.Created.Value == epoch || (epoch == 0 && identity.Rights.IsOperator);
+
     /// <summary>The caller for a stored name. The work outlives the identity's key, but not the identity.</summary>
     /// <exception cref="ServiceException">The identity was removed.</exception>
-    public static async ValueTask<Caller> FindAsync(ServiceContext context, string name, CancellationToken cancellation)
+    public static async ValueTask<Caller> FindAsync(
+        ServiceContext context,
+        string name,
+        uint epoch,
+        CancellationToken cancellation
+    )
     {
         if (name.Length == 0)
         {
@@ -25,8 +39,13 @@ internal static class Submitters
         }
 
         ClusterMap map = await context.Client.WaitForMapAsync(Epoch.None, cancellation);
-        map = map.Security.Entities.ContainsKey(name) ? map : await context.Client.ConfirmMapAsync(cancellation);
-        return map.Security.Entities.GetValueOrDefault(name) is { Keys: [string key, ..] } entity
+        map =
+            map.Security.Entities.GetValueOrDefault(name) is { } known && IsSubmitter(known, epoch)
+                ? map
+                : await context.Client.ConfirmMapAsync(cancellation);
+        return
+            map.Security.Entities.GetValueOrDefault(name) is { Keys: [string key, ..] } entity
+            && IsSubmitter(entity, epoch)
             ? new Caller(new Principal(name, key, entity.Rights.Role))
             : throw new ServiceException(ErrorCode.NotPermitted, $"{name} has asked for this, and was withdrawn since");
     }

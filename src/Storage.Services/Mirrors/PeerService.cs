@@ -98,6 +98,11 @@ public sealed class PeerService(ServiceContext context)
         {
             SiteContact peer = (await session.FindPeerAsync(request.Peer, cancellation)).Site;
             await session.Site.Peers.PutAsync(peer.Fsid.ToString(), null, cancellation);
+            await context.Dependents.SettleAsync(
+                new(ChangeKind.RemovePeer, peer.Fsid.ToString()),
+                caller,
+                cancellation
+            );
             return new RemovePeerReply { Removed = peer.Name };
         }
         catch (ServiceException e) when (e.Code == ErrorCode.NotFound && !request.MustExist)

@@ -32,6 +32,13 @@ public sealed class NamespaceService(ServiceContext context)
         );
         try
         {
+            // Release 1.4 removed namespaces whose trash was not empty.
+            if (await Namespaces.GetNamespaceAsync(pool, name, cancellation).OrNullAsync() is null)
+            {
+                PlannedChange change = await PlanAsync(ChangeKind.CreateNamespace, pool, name, cancellation);
+                await context.Dependents.SettleAsync(change, caller, cancellation);
+            }
+
             await Namespaces.CreateNamespaceAsync(wanted, cancellation);
             return Describe(new NamespaceUsage(wanted, 0, 0));
         }
@@ -111,7 +118,16 @@ public sealed class NamespaceService(ServiceContext context)
         (string pool, string name) = await RequirePoolAsync(request.Namespace, caller, cancellation);
         try
         {
-            await Namespaces.RemoveNamespaceAsync(pool, name, cancellation);
+            PlannedChange change = await PlanAsync(ChangeKind.RemoveNamespace, pool, name, cancellation) with
+            {
+                Waiver = request.SkipUnreadable ? Waiver.Unreadable : Waiver.None,
+            };
+            await Namespaces.RemoveNamespaceAsync(
+                pool,
+                name,
+                () => context.Dependents.SettleAsync(change, caller, cancellation),
+                cancellation
+            );
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.MustExist)
         {
@@ -180,6 +196,13 @@ public sealed class NamespaceService(ServiceContext context)
 
         return described;
     }
+
+    private async Task<PlannedChange> PlanAsync(
+        ChangeKind kind,
+        string pool,
+        string name,
+        CancellationToken cancellation
+    ) => new(kind, name, await context.Store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation));
 
     private async Task<(string Pool, string Name)> RequirePoolAsync(
         string text,

@@ -31,6 +31,27 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
             : [.. steps.Select(step => step.Split((char[]?)null, Tidy))];
     }
 
+    /// <summary>The steps of a text that remove or rename one of a map's pools.</summary>
+    public static IEnumerable<PlannedChange> PoolChangesIn(string text, ClusterMap map) =>
+        Split(text)
+            .Select(words =>
+                words switch
+                {
+                    ["pool", "rm", var name, ..] when map.FindPool(name) is { } pool => new PlannedChange(
+                        ChangeKind.RemovePool,
+                        name,
+                        pool
+                    )
+                    {
+                        Waiver = Waiver.None,
+                    },
+                    ["pool", "set", var name, "name", var next] when name != next && map.FindPool(name) is { } pool =>
+                        new PlannedChange(ChangeKind.RenamePool, name, pool) { NewName = next },
+                    _ => null,
+                }
+            )
+            .OfType<PlannedChange>();
+
     /// <summary>Makes one step.</summary>
     /// <exception cref="ServiceException">The words are no change, or the monitors would refuse it.</exception>
     public void Apply(string[] words)

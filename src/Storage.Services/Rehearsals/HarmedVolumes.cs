@@ -33,10 +33,19 @@ internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
     public async Task<List<HarmedVolume>> FindAsync(CancellationToken cancellation)
     {
         var all = new Dictionary<string, (VolumeInfo Info, HarmedVolume Row, Harm Worst)>();
+        var ofData = new Dictionary<VolumePlace, Harm>();
         foreach (PoolInfo pool in _harmed.Count == 0 ? [] : Pools)
         {
             Dictionary<string, long> lost = await MeasureAsync(pool, fate => fate.LostShare, cancellation);
             Dictionary<string, long> waiting = await MeasureAsync(pool, fate => fate.WaitingShare, cancellation);
+            foreach (string id in lost.Keys.Union(waiting.Keys))
+            {
+                ofData[new VolumePlace(pool.Id, id)] =
+                    lost.GetValueOrDefault(id) > 0 ? Harm.Lost
+                    : waiting.GetValueOrDefault(id) > 0 ? Harm.Unavailable
+                    : Harm.None;
+            }
+
             IReadOnlyList<ListedVolume> listed = await store.Listing.ReadAsync(pool.Name, "", cancellation);
             foreach (VolumeInfo volume in listed.Select(one => one.Info).OfType<VolumeInfo>())
             {
@@ -48,22 +57,30 @@ internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
                     WaitingBytes = waiting.GetValueOrDefault(volume.Id),
                     Header = WordOf(header),
                 };
-                Harm data =
-                    row.LostBytes > 0 ? Harm.Lost
-                    : row.WaitingBytes > 0 ? Harm.Unavailable
-                    : Harm.None;
-                all[volume.Id] = (volume, row, Worse(header, data));
+                all[volume.Id] = (volume, row, Worse(header, ofData.GetValueOrDefault(volume.Place)));
             }
         }
 
+        // A parent that was removed or is in the trash stands in no list, and is read by its id.
+        Dictionary<VolumePlace, VolumeInfo?> headers = all.Values.ToDictionary(
+            one => one.Info.Place,
+            VolumeInfo? (one) => one.Info
+        );
         foreach ((VolumeInfo volume, HarmedVolume row, _) in all.Values)
         {
             Harm inherited = Harm.None;
             HashSet<string> seen = [];
-            for (VolumeInfo at = volume; at.Parent is { VolumeId: var id } && seen.Add(id) && all.ContainsKey(id); )
+            for (VolumeInfo? at = volume; at?.Parent is { } parent && seen.Add(parent.VolumeId); )
             {
-                (at, _, Harm worst) = all[id];
-                inherited = Worse(inherited, worst);
+                var place = new VolumePlace(parent.PoolId, parent.VolumeId);
+                if (!headers.TryGetValue(place, out at))
+                {
+                    headers[place] = at = await store.Moved.ReadAsync(place, cancellation);
+                }
+
+                Harm header =
+                    at is not null && Map.FindPool(at.PoolId) is { } pool ? HarmOf(pool, at.HeaderObject) : Harm.None;
+                inherited = Worse(inherited, Worse(header, ofData.GetValueOrDefault(place)));
             }
 
             row.Parent = WordOf(inherited);

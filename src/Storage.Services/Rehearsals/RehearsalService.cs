@@ -41,7 +41,10 @@ public sealed class RehearsalService
         Forecast forecast = await _context.Cpu.RunAsync(() => Forecast.Make(figures, request, monitors.Quorum));
         if (caller.Principal.RightsIn(forecast.Before) is { IsOperator: true })
         {
-            await NameVictimsAsync(forecast, caller, cancellation);
+            await Task.WhenAll(
+                NameVictimsAsync(forecast, caller, cancellation),
+                NameDependentsAsync(forecast, caller, cancellation)
+            );
             RehearsalText.Summarize(forecast);
         }
         else
@@ -50,6 +53,21 @@ public sealed class RehearsalService
         }
 
         return forecast;
+    }
+
+    private async Task NameDependentsAsync(Forecast forecast, Caller caller, CancellationToken cancellation)
+    {
+        ClusterMap map = await _context.Client.WaitForMapAsync(forecast.Before.Epoch, cancellation);
+        foreach (PlannedChange change in ChangeScript.PoolChangesIn(forecast.Result.Change, map))
+        {
+            (ServiceException? refusal, List<string> notices) = await _context.Dependents.ForeseeAsync(
+                change,
+                caller,
+                cancellation
+            );
+            forecast.Result.Obstacles.Add(refusal is null ? [] : [refusal.Message]);
+            forecast.Result.Notes.Add(notices.Select(notice => $"After the change, {notice}."));
+        }
     }
 
     // A rehearsal is wanted most when the cluster is in trouble, so PGs that do not answer must not hold it up.

@@ -17,6 +17,7 @@ internal static class RehearsalText
             : result.Degraded.Pgs > 0 ? "degraded"
             : "safe";
         result.Summary.Clear();
+        result.Summary.Add(result.Obstacles.Select(obstacle => $"THIS WOULD BE REFUSED: {obstacle}."));
         result.Summary.Add(DescribeHarm(forecast).Concat(DescribeMoves(result)).Concat(result.BrokenGuarantees));
     }
 

@@ -163,7 +163,12 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             return _record.IsPaused ? Outcome.Paused : Outcome.Ended;
         }
 
-        Caller caller = await Submitters.FindAsync(Context, _record.Schedule.Submitter, cancellation);
+        Caller caller = await Submitters.FindAsync(
+            Context,
+            _record.Schedule.Submitter,
+            _record.SubmitterEpoch,
+            cancellation
+        );
 
         // The refusal names no place: the schedule's readers may not know where the volume has gone.
         await Context.Rights.RequireAsync(
@@ -207,7 +212,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             throw new ServiceException(ErrorCode.Conflict, "the volume has no name at the moment");
         }
 
-        _record.IsPaused = found is { IsInTrash: true };
+        _record.IsPaused = found?.IsInTrash ?? Context.Client.Map!.TrashedPools.Any(one => one.Id == place.PoolId);
         if (found is { Info: var info })
         {
             _record.Volume = VolumeReferences.Of(info);

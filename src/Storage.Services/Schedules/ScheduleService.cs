@@ -39,6 +39,7 @@ public sealed class ScheduleService(ClusterServices services)
         await CheckZoneAsync(record.Schedule, request, caller, cancellation);
         record.Schedule.Submitter = Submitters.NameOf(Context, caller);
         record.ByOperator = Submitters.IsOperator(Context.Client.Map!, record.Schedule.Submitter);
+        record.SubmitterEpoch = Submitters.EpochOf(Context, caller);
         if (request.Target.Length > 0)
         {
             CreateBackupRequest backup = ScheduledBackups.RequestOf(record, subject);

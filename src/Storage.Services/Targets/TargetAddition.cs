@@ -9,14 +9,14 @@ namespace Storage.Services;
 internal sealed class TargetAddition
 {
     private readonly AddTargetRequest _request;
-    private readonly string? _addedBy;
+    private readonly Cluster.Entity? _addedBy;
     private readonly TargetHost _given;
 
     /// <param name="request">The request.</param>
     /// <param name="addedBy">The caller's identity; null for an operator.</param>
     /// <exception cref="ServiceException">A field is not valid.</exception>
     /// <exception cref="Block.VolumeException">A host's name is not valid.</exception>
-    public TargetAddition(AddTargetRequest request, string? addedBy)
+    public TargetAddition(AddTargetRequest request, Cluster.Entity? addedBy)
     {
         (_request, _addedBy) = (request, addedBy);
         Protocol = TargetMessages.ParseProtocol(request.Protocol);
@@ -144,7 +144,7 @@ internal sealed class TargetAddition
     private TargetHost Allow(string name, TargetHost? known)
     {
         // Otherwise a tenant would be shown the secrets that somebody else has given to this host.
-        if (known is not null && _addedBy is not null && known.AddedBy != _addedBy)
+        if (known is not null && _addedBy is not null && !known.WasAddedBy(_addedBy))
         {
             throw new ServiceException(
                 ErrorCode.Exists,
@@ -167,7 +167,8 @@ internal sealed class TargetAddition
             _given.TlsKey ?? known?.TlsKey ?? (WantsTls ? NvmeTlsKey.Generate().Text : null)
         )
         {
-            AddedBy = _addedBy,
+            AddedBy = _addedBy?.Name,
+            AdderCreated = _addedBy?.Created ?? Cluster.Epoch.None,
         };
     }
 }

@@ -40,7 +40,7 @@ public sealed class TargetService(ServiceContext context)
             request,
             caller,
             Access.All,
-            host => TenantOf(caller) is not { } tenant || host.AddedBy == tenant,
+            host => TenantOf(caller) is not { } tenant || host.WasAddedBy(tenant),
             cancellation
         );
 
@@ -156,6 +156,14 @@ public sealed class TargetService(ServiceContext context)
     }
 
     // Null for an operator.
-    private string? TenantOf(Caller caller) =>
-        caller.Principal.RightsIn(context.Client.Map!) is { IsOperator: true } ? null : caller.Principal.Name;
+    private Entity? TenantOf(Caller caller) =>
+        caller.Principal.RightsIn(context.Client.Map!) switch
+        {
+            null => throw new ServiceException(
+                ErrorCode.Unauthenticated,
+                $"{caller.Principal.Name} was withdrawn meanwhile"
+            ),
+            { IsOperator: true } => null,
+            _ => context.Client.Map!.Security.Entities[caller.Principal.Name],
+        };
 }

@@ -65,7 +65,13 @@ public sealed class TrashService(ServiceContext context)
             await FormerNames.NoteAsync(Store, place, FormerNames.InTrash(found.Name), cancellation);
             try
             {
-                return VolumeMessages.Describe(await Store.Trash.RestoreAsync(found, name, cancellation));
+                VolumeInfo back = await Store.Trash.RestoreAsync(found, name, cancellation);
+                await context.Dependents.SettleAsync(
+                    PlannedChange.Of(ChangeKind.RestoreFromTrash, back),
+                    caller,
+                    cancellation
+                );
+                return VolumeMessages.Describe(back);
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.MustExist)
             {

@@ -172,6 +172,11 @@ public sealed class VolumeService(ServiceContext context)
             {
                 await FormerNames.NoteAsync(Store, info.Place, from, cancellation);
                 await Store.Renamer.RenameFoundAsync(info, to, cancellation);
+                await context.Dependents.SettleAsync(
+                    PlannedChange.Of(ChangeKind.RenameVolume, info with { Name = to }),
+                    caller,
+                    cancellation
+                );
             }
 
             return VolumeMessages.Describe(await Store.GetAsync(to, cancellation));
@@ -215,12 +220,21 @@ public sealed class VolumeService(ServiceContext context)
         try
         {
             await OrphanedJobs.AbandonFillingAsync(context, name, cancellation);
-            TrashedVolume? trashed = await Store.Trash.TrashOrRemoveAsync(
+            TrashedVolume? trashed = await context.Dependents.RemoveVolumeAsync(
                 name,
-                id,
-                request.Now ? null : keep,
-                request.WithSnapshots,
-                caller.Progress,
+                request.Now ? ChangeKind.DestroyVolume : ChangeKind.TrashVolume,
+                () =>
+                    Store
+                        .Trash.TrashOrRemoveAsync(
+                            name,
+                            id,
+                            request.Now ? null : keep,
+                            request.WithSnapshots,
+                            caller.Progress,
+                            cancellation
+                        )
+                        .AsTask(),
+                caller,
                 cancellation
             );
             return new VolumeRemovalResult { Trashed = trashed is null ? null : VolumeMessages.Describe(trashed) };

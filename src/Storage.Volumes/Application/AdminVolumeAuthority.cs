@@ -102,6 +102,15 @@ public sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAutho
     }
 
     /// <inheritdoc/>
+    public async ValueTask<Epoch> RetireAsync(long pool, string name, CancellationToken cancellation)
+    {
+        var request = new NamespaceRetireRequest { PoolId = pool, Namespace = name };
+        return new Epoch(
+            (await admin().NamespaceRetireAsync(request, cancellationToken: cancellation).ConfigureAwait(false)).Epoch
+        );
+    }
+
+    /// <inheritdoc/>
     public async ValueTask ForgetAsync(long pool, ulong volume, CancellationToken cancellation)
     {
         var request = new VolumeReleaseRequest

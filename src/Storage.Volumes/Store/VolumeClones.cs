@@ -521,7 +521,7 @@ public sealed class VolumeClones(VolumeStore store)
     }
 
     // Removes what only clones needed, if there are none any more: snapshots, and the volume itself.
-    private async ValueTask CollectAsync(long pool, string id, CancellationToken cancellation)
+    internal async ValueTask CollectAsync(long pool, string id, CancellationToken cancellation)
     {
         VolumeName name = NameWithout(pool, id);
         if (

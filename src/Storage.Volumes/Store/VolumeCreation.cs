@@ -214,6 +214,7 @@ public sealed class VolumeCreation(VolumeStore store)
 
     private async ValueTask EnterNameAsync(VolumeInfo info, byte[]? intent, ulong owner, CancellationToken cancellation)
     {
+        await new PoolDepartures(store).RefuseClosedParentAsync(info, cancellation);
         byte[] key = Encoding.UTF8.GetBytes(info.Name.Name);
         while (true)
         {

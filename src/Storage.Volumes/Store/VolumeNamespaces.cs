@@ -82,8 +82,18 @@ public sealed class VolumeNamespaces(VolumeStore store)
     }
 
     /// <summary>Removes a namespace without volumes.</summary>
+    /// <param name="pool">The pool's name.</param>
+    /// <param name="name">The namespace.</param>
+    /// <param name="whenEmpty">Deals with what else depends on the namespace, and refuses by throwing. It is called
+    /// after the volumes were counted, so it finds a volume that has gone to the trash since.</param>
+    /// <param name="cancellation">Gives up.</param>
     /// <exception cref="VolumeException">There is none, or it has volumes.</exception>
-    public async ValueTask RemoveNamespaceAsync(string pool, string name, CancellationToken cancellation = default)
+    public async ValueTask RemoveNamespaceAsync(
+        string pool,
+        string name,
+        Func<Task>? whenEmpty = null,
+        CancellationToken cancellation = default
+    )
     {
         while (true)
         {
@@ -93,10 +103,14 @@ public sealed class VolumeNamespaces(VolumeStore store)
             {
                 throw new VolumeException(
                     VolumeProblem.InUse,
-                    $"namespace {before} has {volumes.Count} volumes: remove them first"
+                    $"namespace {before} has {volumes.Count} volumes: remove them first ("
+                        + string.Join(", ", volumes.Take(5).Select(one => one.Name))
+                        + (volumes.Count > 5 ? ", ...)" : ")")
                 );
             }
 
+            await (whenEmpty?.Invoke() ?? Task.CompletedTask);
+            await RetireAsync(before, cancellation);
             await store.Wishes.ForgetNamespaceAsync(pool, name, cancellation);
             if (await TryReplaceAsync(before, null, cancellation))
             {
@@ -269,6 +283,20 @@ public sealed class VolumeNamespaces(VolumeStore store)
                 VolumeProblem.NotFound,
                 $"no namespace {pool}/{name}; 'storage volume namespace create' makes one"
             );
+    }
+
+    // Before the name is free, so that no namespace that gets it is ever open to the former tenants.
+    private async ValueTask RetireAsync(VolumeNamespace leaving, CancellationToken cancellation)
+    {
+        ClusterMap map = await store.Client.ConfirmMapAsync(cancellation);
+        if (map.Level >= FormatLevel.IdentityEpochs && store.TenantAuthority is { } authority)
+        {
+            PoolInfo pool = await store.Directory.FindPoolAsync(new VolumeName(leaving.Pool, ""), cancellation);
+            await store.Client.WaitForMapAsync(
+                await authority.RetireAsync(pool.Id, leaving.Name, cancellation),
+                cancellation
+            );
+        }
     }
 
     private async ValueTask<IReadOnlyList<VolumeInfo>> ReadMembersAsync(

@@ -266,6 +266,9 @@ public sealed class VolumeTrash(VolumeStore store)
                     await round.TryAsync($"volume {volume.Name} stays in the trash", () => PurgeOneAsync(volume));
                 }
             }
+
+            PoolInfo swept = await store.Directory.FindPoolAsync(new VolumeName(name, ""), cancellation);
+            await new PoolDepartures(store).CollectAsync(swept.Id, cancellation);
         }
 
         async ValueTask PurgeOneAsync(TrashedVolume volume)

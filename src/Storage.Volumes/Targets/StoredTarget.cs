@@ -20,7 +20,8 @@ public sealed record StoredTarget(VolumeInfo Volume, TargetRecord Record)
         host.AddedBy is null
         || (
             map.FindPool(Volume.PoolId) is { } pool
-            && map.Security.Entities.GetValueOrDefault(host.AddedBy)?.Rights.OnVolumes(pool, Volume.Name.Namespace)
-                == Access.All
+            && map.Security.Entities.GetValueOrDefault(host.AddedBy) is var adder
+            && host.WasAddedBy(adder)
+            && adder.Rights.OnVolumes(pool, Volume.Name.Namespace) == Access.All
         );
 }

@@ -22,6 +22,14 @@ public sealed record TargetHost(
     /// this identity may write to the volume, and discovery does not tell it of the target.</summary>
     public string? AddedBy { get; init; }
 
+    /// <summary>The <see cref="Cluster.Entity.Created"/> of that identity, so that a later one of its name does not
+    /// count.</summary>
+    public Cluster.Epoch AdderCreated { get; init; }
+
+    /// <summary>Whether an identity is the very one that has allowed the host.</summary>
+    public bool WasAddedBy([System.Diagnostics.CodeAnalysis.NotNullWhen(true)] Cluster.Entity? identity) =>
+        identity is not null && (identity.Name, identity.Created) == (AddedBy, AdderCreated);
+
     /// <summary>The name alone, so that no log can show a secret.</summary>
     public override string ToString() => Name;
 }

@@ -1,3 +1,5 @@
+using System.Globalization;
+using Storage.Cluster;
 using Storage.Wire;
 
 namespace Storage.Volumes;
@@ -5,7 +7,7 @@ namespace Storage.Volumes;
 /// <summary>
 /// A target as it is stored: version u8, the volume's id in its pool, token u64, protocol u8, block size i32, flags u8
 /// (1: read-only), count i32, and for each host seven strings in the order of <see cref="TargetHost"/>, where an empty
-/// one stands for none.
+/// one stands for none. The last one is <c>NAME</c>, or <c>NAME#EPOCH</c> for an identity that has an epoch.
 /// </summary>
 /// <param name="Protocol">How hosts reach it.</param>
 /// <param name="BlockSize">Bytes of a logical block: 512 or 4096.</param>
@@ -49,7 +51,11 @@ public sealed record TargetRecord(
             writer.WriteString(host.TargetUser ?? "");
             writer.WriteString(host.TargetSecret ?? "");
             writer.WriteString(host.TlsKey ?? "");
-            writer.WriteString(host.AddedBy ?? "");
+            writer.WriteString(
+                host.AdderCreated == Epoch.None
+                    ? host.AddedBy ?? ""
+                    : FormattableString.Invariant($"{host.AddedBy}#{host.AdderCreated.Value}")
+            );
         }
 
         return writer.ToArray();
@@ -76,10 +82,8 @@ public sealed record TargetRecord(
                 ReadOptional(ref reader),
                 ReadOptional(ref reader),
                 ReadOptional(ref reader)
-            )
-            {
-                AddedBy = ReadOptional(ref reader),
-            };
+            );
+            hosts[i] = WithAdder(hosts[i], ReadOptional(ref reader));
         }
 
         reader.ExpectEnd();
@@ -87,6 +91,20 @@ public sealed record TargetRecord(
             ? new TargetRecord(protocol, blockSize, isReadOnly, hosts) { VolumeId = volumeId, Token = token }
             : throw new MalformedDataException($"target {id} has protocol {protocol} and blocks of {blockSize} bytes");
     }
+
+    private static TargetHost WithAdder(TargetHost host, string? adder) =>
+        adder?.Split('#') is [string name, string digits]
+        && uint.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out uint epoch)
+        && epoch > 0
+            ? host with
+            {
+                AddedBy = name,
+                AdderCreated = new Epoch(epoch),
+            }
+            : host with
+            {
+                AddedBy = adder,
+            };
 
     private static string? ReadOptional(ref WireReader reader) =>
         reader.ReadString() is { Length: > 0 } text ? text : null;

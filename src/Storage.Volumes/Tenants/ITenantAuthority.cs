@@ -21,6 +21,10 @@ internal interface ITenantAuthority
         CancellationToken cancellation
     );
 
+    /// <summary>Ends the capabilities that name a namespace, and notes that its name is given up.</summary>
+    /// <returns>Epoch of a map that says so.</returns>
+    ValueTask<Epoch> RetireAsync(long pool, string name, CancellationToken cancellation);
+
     /// <summary>Takes a released volume that is gone off the map.</summary>
     ValueTask ForgetAsync(long pool, ulong volume, CancellationToken cancellation);
 }

@@ -143,6 +143,14 @@ internal sealed class TenantWorld
             return new(Set(VolumeTenants.ReleasedKey(volume), VolumeTenants.Text((ulong)pool)));
         }
 
+        public ValueTask<Epoch> RetireAsync(long pool, string name, CancellationToken cancellation)
+        {
+            ClusterMap map = cluster.Monitor.Map;
+            ClusterSecurity after = map.Security.WithoutNamespace(map.FindPool(pool)!.Name, name);
+            cluster.Monitor.ChangeNow(increment => increment.Security = after.ChangesSince(map.Security));
+            return new(cluster.Monitor.Map.Epoch);
+        }
+
         public ValueTask ForgetAsync(long pool, ulong volume, CancellationToken cancellation)
         {
             Set(VolumeTenants.ReleasedKey(volume), null);

@@ -52,7 +52,7 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
 
         // Before the leader changes anything, so that the caller turns to a monitor that has the key.
         Authority? authority = signs ? FindAuthority(daemon.Map?.Security.Authority) : null;
-        ReadOnlyMemory<byte> reply = await daemon.HandleAdminAsync(owned, who, cancellation);
+        ReadOnlyMemory<byte> reply = await daemon.HandleGuardedAsync(owned, who, cancellation);
         return request.Method switch
         {
             "NodeProbe" => await PortProbe.AnswerAsync(request.Body, reply, cancellation),

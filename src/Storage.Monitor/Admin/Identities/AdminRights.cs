@@ -74,6 +74,7 @@ internal static class AdminRights
                 && (Writes(tag.PoolId) || tenant.Allow(tag)),
             // It can give a volume back to its namespace, so it takes rights to the data.
             "VolumeRelease" => rights.IsAdmin || WritesData(VolumeReleaseRequest.Parser.ParseFrom(request).PoolId),
+            "NamespaceRetire" => rights.IsAdmin || WritesData(NamespaceRetireRequest.Parser.ParseFrom(request).PoolId),
             "TierWishSet" => TierWishSetRequest.Parser.ParseFrom(request) is var wishes
                 && (Writes(wishes.PoolId) || tenant.Allow(wishes) || (wishes.PoolId == 0 && ManagesS3(rights))),
             "BlocklistAdd" => operates

@@ -105,6 +105,7 @@ internal static class IdentityRequests
                 entity with
                 {
                     Expires = draft.UnixMilliseconds + (long)entity.Lifetime.TotalMilliseconds,
+                    Created = draft.CreationOf(entity),
                     // A new identity never knew an authority that was dropped. During a replacement it confirms.
                     AuthorityStep =
                         draft.Security.Replacement.Phase == AuthorityPhase.Settled
@@ -117,6 +118,16 @@ internal static class IdentityRequests
                 RefusalReason.LimitReached,
                 $"a cluster has at most {MostEntities} identities"
             );
+
+    /// <summary>The <see cref="Entity.Created"/> of an entity that is made or changed now. A machine that joins again
+    /// under its name is the same node, so nodes have none.</summary>
+    public static Epoch CreationOf(this MapDraft draft, Entity entity) =>
+        draft.Security.Entities.GetValueOrDefault(entity.Name)?.Created
+        ?? (
+            entity.Rights.Role == EntityRole.Client && draft.Base.Level >= FormatLevel.IdentityEpochs
+                ? draft.Epoch
+                : Epoch.None
+        );
 
     public static Entity Find(ClusterSecurity security, string name) =>
         security.Entities.GetValueOrDefault(CheckName(name))

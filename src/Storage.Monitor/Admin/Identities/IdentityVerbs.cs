@@ -91,8 +91,9 @@ internal sealed class IdentityVerbs(MapLeader leader)
             "" => DashboardRoles.RightsOf(DashboardRoles.Viewer)!,
             var role => DashboardRoles.RightsOf(role) ?? throw Invalid("a role is viewer, operator or admin"),
         };
+        var user = new Entity(name, rights, [CheckFingerprint(request.Fingerprint)]);
         return (
-            draft.Security.With(new Entity(name, rights, [CheckFingerprint(request.Fingerprint)])),
+            draft.Security.With(user with { Created = draft.CreationOf(user) }),
             $"{name} has a new password, and: {rights}"
         );
     }

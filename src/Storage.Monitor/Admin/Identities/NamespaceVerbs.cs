@@ -16,6 +16,7 @@ internal sealed class NamespaceVerbs(MapLeader leader, Random random)
     {
         verbs.Change<NamespaceTagCreateRequest>("NamespaceTagCreate", CreateTag);
         verbs.Change<VolumeReleaseRequest>("VolumeRelease", Release);
+        verbs.Change<NamespaceRetireRequest>("NamespaceRetire", Retire);
     }
 
     /// <summary>Notes that a new snapshot belongs to the namespace whose tag the request has, if any.</summary>
@@ -72,14 +73,30 @@ internal sealed class NamespaceVerbs(MapLeader leader, Random random)
         return true;
     }
 
+    private static string CheckName(string name) =>
+        name.Length is > 0 and <= LongestName && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_')
+            ? name
+            : throw new RefusedException(RefusalReason.InvalidRequest, "that is no name of a namespace");
+
+    private void Retire(NamespaceRetireRequest request, AdminReplyTo reply)
+    {
+        string name = CheckName(request.Namespace);
+        Change(
+            request.PoolId,
+            (draft, _) =>
+            {
+                Cluster.PoolInfo pool = draft.FindPool(request.PoolId)!;
+                NameRetirement.OfNamespace(draft, pool, name);
+                draft.Log(EventLevel.Info, "admin", $"the rights to namespace {pool.Name}/{name} have ended");
+                return Verdict.Drafted;
+            },
+            reply
+        );
+    }
+
     private void CreateTag(NamespaceTagCreateRequest request, AdminReplyTo reply)
     {
-        string name = request.Namespace;
-        if (name.Length is 0 or > LongestName || !name.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_'))
-        {
-            throw new RefusedException(RefusalReason.InvalidRequest, "that is no name of a namespace");
-        }
-
+        string name = CheckName(request.Namespace);
         Change(
             request.PoolId,
             (draft, change) =>

@@ -29,6 +29,7 @@ internal sealed class AdminFuzzer(FuzzedCluster cluster, Storage.Cluster.Cluster
                 {
                     Name = pool,
                     Confirmed = true,
+                    DependentsChecked = true,
                     Now = true,
                 }
             );

@@ -1,0 +1,64 @@
+using Google.Protobuf;
+using Storage.Cluster;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Admin;
+
+/// <summary>Leads the removal and the renaming of pools past the monitor's <see cref="IPoolGuard"/>, so that programs
+/// which call the admin API themselves meet the same refusals as the command.</summary>
+internal static class GuardedCalls
+{
+    /// <summary>Answers a request of any method.</summary>
+    /// <exception cref="RefusedException">It is refused.</exception>
+    public static async ValueTask<ReadOnlyMemory<byte>> HandleGuardedAsync(
+        this MonitorDaemon daemon,
+        AdminRequest request,
+        Principal who,
+        CancellationToken cancellation
+    )
+    {
+        string? pool = null,
+            newName = null;
+        if (request.Method is "PoolRemove" or "PoolSet")
+        {
+            RequestCheck.RequireKnown(request.Method, request.Body);
+            (request, pool, newName) = Read(request);
+        }
+
+        // The leader refuses who lacks the right. Nothing may be read or changed for such a caller before that.
+        return
+            pool is not null
+            && daemon is { PoolGuard: { } guard, Map: { } map }
+            && AdminRights.Judge(who, map, request.Method, AdminVerbKind.Change, request.Body.Span) is null
+            ? await guard.ChangeAsync(pool, newName, who, HandleAsync, cancellation)
+            : await HandleAsync();
+
+        Task<ReadOnlyMemory<byte>> HandleAsync() => daemon.HandleAdminAsync(request, who, cancellation).AsTask();
+    }
+
+    // The pool is null if the request needs no guard.
+    private static (AdminRequest Request, string? Pool, string? NewName) Read(AdminRequest request)
+    {
+        try
+        {
+            if (request.Method == "PoolSet")
+            {
+                PoolSetRequest setting = PoolSetRequest.Parser.ParseFrom(request.Body.Span);
+                return (request, setting.Key == "name" ? setting.Name : null, setting.Value);
+            }
+
+            // The field is for this monitor alone. A leader of release 1.4 would refuse it.
+            PoolRemoveRequest removal = PoolRemoveRequest.Parser.ParseFrom(request.Body.Span);
+            bool needsGuard = removal is { Confirmed: true, DependentsChecked: false };
+            removal.DependentsChecked = false;
+            return (request with { Body = removal.ToByteArray() }, needsGuard ? removal.Name : null, null);
+        }
+        catch (InvalidProtocolBufferException e)
+        {
+            throw new RefusedException(
+                RefusalReason.InvalidRequest,
+                $"the request for {request.Method} is malformed: {e.Message}"
+            );
+        }
+    }
+}
