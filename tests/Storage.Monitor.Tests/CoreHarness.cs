@@ -75,7 +75,6 @@ internal sealed class CoreHarness
         Leader = new MapLeader(State, _policy, "mon.a");
         _verbs = new AdminVerbs();
         MapVerbs.AddTo(_verbs, Leader, () => Now, Quorum, new Random(1));
-        new IdentityVerbs(Leader).AddTo(_verbs);
         new AuthorityVerbs(Leader, () => Mirrors).AddTo(_verbs);
         new DaemonVerbs(Leader).AddTo(_verbs);
         new JoinVerbs(Leader).AddTo(_verbs);

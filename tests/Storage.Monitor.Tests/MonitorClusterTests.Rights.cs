@@ -136,6 +136,7 @@ public sealed partial class MonitorClusterTests
             or "PoolSnapshotPublish"
             or "PoolSnapshotRemove"
             or "NamespaceTagCreate"
+            or "NamespaceRetire"
             or "VolumeRelease" => new PoolSnapshotPublishRequest { PoolId = 1 },
             _ => new ReadyRequest(),
         };

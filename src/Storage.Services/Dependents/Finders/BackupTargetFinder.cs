@@ -1,6 +1,5 @@
 using Storage.Block;
 using Storage.Cluster;
-using Storage.Volumes;
 using Entry = Storage.Services.BackupTargetTable.Entry;
 
 namespace Storage.Services;
