@@ -222,6 +222,15 @@ public sealed class QueryParameterTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task AReadThatPreservesAttributesGetsTheTagsThatItsCallerMayRead()
+    {
+        const string Asked = "x-amz-tagging-directive: ACCESS";
+        Assert.Equal("a=b%20c", (await Owner.DoAsync("GET /box/k", "", Asked)).Header("x-amz-tagging"));
+        Assert.Equal("", (await Owner.DoAsync("GET /box/k")).Header("x-amz-tagging"));
+        Assert.Equal("", (await Anybody.DoAsync("HEAD /box/k", "", Asked)).Header("x-amz-tagging"));
+    }
+
+    [Fact]
     public async Task AListingIsXmlWhateverTheMetadataIsCalled()
     {
         await _accounts.PutAsync("odd", "x", "x-amz-meta-a&b!: <ü>");

@@ -55,6 +55,12 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
         if (entry.Tags is not null && call.Access.Grants(Permission.GetObjectTagging, bucket, entry))
         {
             response.Headers["x-amz-tagging-count"] = $"{ObjectTags.Read(entry.Tags).Count()}";
+
+            // MinIO's client asks for the tags in this way when it preserves an object's attributes.
+            if (call.Header(CopySource.TagsHeader) == "ACCESS")
+            {
+                response.Headers[ObjectTags.Header] = entry.Tags;
+            }
         }
 
         if (entry.Parts > 0)

@@ -19,7 +19,9 @@ internal static class OperationTable
     private const string Meta = "x-amz-meta-*";
     private const string Write = "If-Match If-None-Match";
     private const string Read =
-        "If-Match If-None-Match If-Modified-Since If-Unmodified-Since If-Range x-amz-checksum-mode " + Encrypted;
+        "If-Match If-None-Match If-Modified-Since If-Unmodified-Since If-Range x-amz-checksum-mode "
+        + "x-amz-tagging-directive "
+        + Encrypted;
     private const string Page = "prefix delimiter encoding-type";
 
     // Ceph's clients do without an order where it costs something.
