@@ -181,7 +181,9 @@ internal sealed class JobSubmission
 
     private async Task<JobLease?> TryAddAsync(bool waits, CancellationToken cancellation)
     {
-        int most = _context.Jobs.MostUnfinishedPerTenant;
+        // A tenant must not keep an operator's backups out by filling its queue.
+        bool hasReserve = _kind.IsBeyondTenants && Submitters.IsOperator(_context.Client.Map!, _draft.Job.Submitter);
+        int most = _context.Jobs.MostUnfinishedPerTenant * (hasReserve ? 2 : 1);
         if (!waits && await Table.CountActiveAsync(_draft.Tenant, most, cancellation) >= most)
         {
             throw new ServiceException(

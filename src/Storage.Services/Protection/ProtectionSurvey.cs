@@ -99,7 +99,8 @@ internal sealed class ProtectionSurvey(PoolRound round, ProtectionPlan plan, Can
 
     private async Task<List<Lapse>> TendAsync(Cover stored)
     {
-        bool isPoolGone = plan.Map.FindPool(stored.Record.PoolId) is null;
+        // A pool in the trash may come back, and its volumes' schedules in other pools will have ended by then.
+        bool isPoolGone = plan.Map.WithTrash.FindPool(stored.Record.PoolId) is null;
         if (!isPoolGone && !_pools.ContainsKey(stored.Record.PoolId))
         {
             return [];

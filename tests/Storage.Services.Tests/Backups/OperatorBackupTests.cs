@@ -127,6 +127,17 @@ public sealed class OperatorBackupTests : IDisposable
         });
 
     [Fact]
+    public void ATenantsFullQueueLeavesRoomForAnOperatorsBackup() => Run("fast/shop", async () =>
+        {
+            ClusterServices small = _world.Process(options: JobWorld.Quick with { MostUnfinishedPerTenant = 1 });
+            var all = new CreateBackupRequest { Target = "store", All = "fast/shop" };
+            var one = new CreateBackupRequest { Target = "store", Volumes = { Disk } };
+            await small.Jobs.StartAsync(small.BackupJob, all, _shop, default);
+            await FailsAsync(ErrorCode.Busy, small.Jobs.StartAsync(small.BackupJob, one, _shop, default));
+            Assert.False((await small.Jobs.StartAsync(small.BackupJob, one, Caller.Self, default)).Done);
+        });
+
+    [Fact]
     public void ATargetCanBeOpenForRestoresAlone() => Run("fast/shop:restore", async () =>
         {
             string made = await BackUpAsync(Caller.Self);
