@@ -25,6 +25,34 @@ subtest 'figures' => sub {
     PVE::Storage::vdisk_free($cfg, $disk);
 };
 
+subtest 'calls wait for a gateway that restarts' => sub {
+    my $folder = "$work/restarting";
+    mkdir $folder or die "$!\n";
+    local $cfg->{ids}{tank}{'gateway-sockets'} = $folder;
+    my $comes_back = sub ($call, @sockets) {
+        unlink "$folder/$_.sock" for qw(nbd api);
+        no warnings qw(once redefine);
+
+        # The gateway is back when the plugin has paused for the first time.
+        local *PVE::Storage::Custom::Storage::Api::sleep = sub : prototype(;@) {
+            symlink "$ENV{SOCKETS}/$_.sock", "$folder/$_.sock" for @sockets;
+        };
+        return $call->();
+    };
+    my $disk = $comes_back->(sub { PVE::Storage::vdisk_alloc($cfg, 'tank', 301, 'raw', undef, 1 << 10) }, qw(nbd api));
+    my $list = $comes_back->(sub { PVE::Storage::vdisk_list($cfg, 'tank', 301) }, qw(nbd api));
+    is $list->{tank}[0]{volid}, $disk, 'a list';
+    my $activate = sub { PVE::Storage::activate_volumes($cfg, [$disk]) };
+    $comes_back->($activate, qw(nbd api));
+    is attached($disk), $here, 'a start';
+
+    refused sub { $comes_back->($activate, 'api') }, qr/no NBD socket/, 'a gateway that QEMU could not reach';
+    local $SIG{__WARN__} = sub (@) { };
+    ok !poll()->{active}, 'a poll finds that too';
+    $comes_back->(sub { PVE::Storage::deactivate_volumes($cfg, [$disk]) }, qw(nbd api));
+    $comes_back->(sub { PVE::Storage::vdisk_free($cfg, $disk) }, qw(nbd api));
+};
+
 subtest 'a gateway that is away or silent' => sub {
     local $cfg->{ids}{tank}{'gateway-sockets'} = $work;
     my $log = '';

@@ -28,6 +28,13 @@ my sub volumes ($storeid, $scfg, %options) {
     return PVE::Storage::Custom::Storage::Volumes->new(store($storeid, $scfg), %options);
 }
 
+# Dies at once unless the gateway is there, with both of its sockets.
+my sub space ($storeid, $scfg, $limit) {
+    my @space = volumes($storeid, $scfg, limit => $limit, once => 1)->space;
+    store($storeid, $scfg)->expect_nbd_socket;
+    return @space;
+}
+
 my sub parse ($volname) { PVE::Storage::Custom::Storage::Names::parse($volname) }
 
 my sub volname ($name, $base) { PVE::Storage::Custom::Storage::Names::volname($name, $base) }
@@ -91,25 +98,21 @@ sub options ($class) {
 sub on_add_hook ($class, $storeid, $scfg, @) {
     my $node = PVE::Storage::Custom::Storage::Guests::this_node();
     my $is_here = !$scfg->{nodes} || grep { lc eq $node } keys $scfg->{nodes}->%*;
-    volumes($storeid, $scfg, limit => LIST_LIMIT, once => 1)->space if $is_here && !$scfg->{disable};
+    space($storeid, $scfg, LIST_LIMIT) if $is_here && !$scfg->{disable};
     return undef;
 }
 
 # The storage
 
-sub check_connection ($class, $storeid, $scfg, @) {
-    return eval { store($storeid, $scfg)->api->open_socket; 1 } || do { warn "$@"; 0 };
-}
+# Proxmox calls these two before nearly every call, and gives up at once if one fails. So they ask nothing, and the call
+# itself waits for a gateway that restarts. A poll gets its quick verdict from `status`.
+sub check_connection ($class, @) { 1 }
 
-sub activate_storage ($class, $storeid, $scfg, @) {
-    my $socket = store($storeid, $scfg)->nbd_socket;
-    die "the gateway has no NBD socket: start it with --socket $socket\n" if !-S $socket;
-    return 1;
-}
+sub activate_storage ($class, @) { 1 }
 
 sub deactivate_storage ($class, @) { 1 }
 
-sub status ($class, $storeid, $scfg, @) { (volumes($storeid, $scfg, limit => POLL_LIMIT, once => 1)->space, 1) }
+sub status ($class, $storeid, $scfg, @) { (space($storeid, $scfg, POLL_LIMIT), 1) }
 
 sub list_images ($class, $storeid, $scfg, $vmid = undef, $vollist = undef, @) {
     my %is_wanted = map { $_ => 1 } ($vollist // [])->@*;
@@ -233,7 +236,12 @@ sub qemu_blockdev_options ($class, $scfg, $storeid, $volname, $machine = undef, 
 sub activate_volume ($class, $storeid, $scfg, $volname, $snapshot = undef, @) {
     # Otherwise a container's volumes would first be mapped in a hook of LXC, which AppArmor confines.
     my $is_mounted = !$snapshot && PVE::Storage::Custom::Storage::Guests->load->has_container(parse($volname)->{vmid});
-    $is_mounted ? $class->map_volume($storeid, $scfg, $volname) : volumes($storeid, $scfg)->claim($volname, $snapshot);
+    if ($is_mounted) {
+        $class->map_volume($storeid, $scfg, $volname);
+    } else {
+        volumes($storeid, $scfg)->claim($volname, $snapshot);
+        store($storeid, $scfg)->expect_nbd_socket;
+    }
     return 1;
 }
 

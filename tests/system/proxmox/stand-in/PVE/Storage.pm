@@ -1,6 +1,7 @@
 package PVE::Storage;
 
-# Stands in for Proxmox's library: each function only hands its arguments to the plugin, in the plugin's order.
+# Stands in for Proxmox's library: each function hands its arguments to the plugin, in the plugin's order. It activates
+# the storage first where the real one does.
 
 use v5.36;
 
@@ -16,6 +17,12 @@ my sub config_first ($cfg, $volid) {
 }
 
 my sub id_first (@volume) { (config_first(@volume))[1, 0, 2] }
+
+sub activate_storage ($cfg, $id) {
+    die "storage '$id' is not online\n" if !$plugin->check_connection($id, $cfg->{ids}{$id});
+    $plugin->activate_storage($id, $cfg->{ids}{$id});
+    return;
+}
 
 for my $name (qw(
     volume_size_info volume_resize volume_snapshot volume_snapshot_rollback volume_snapshot_delete volume_snapshot_info
@@ -55,13 +62,20 @@ sub vdisk_clone ($cfg, $volid, @rest) {
 
 sub rename_volume ($cfg, $volid, @rest) { $plugin->rename_volume(config_first($cfg, $volid), @rest) }
 
+for my $name (qw(activate_volumes vdisk_alloc vdisk_free vdisk_list vdisk_create_base vdisk_clone rename_volume)) {
+    no strict 'refs';
+    no warnings 'redefine';
+    my $call = \&$name;
+    *$name = sub ($cfg, $what, @rest) {
+        activate_storage($cfg, s/:.*//r) for ref $what ? @$what : $what;
+        return $call->($cfg, $what, @rest);
+    };
+}
+
 sub storage_info ($cfg) {
     my %info;
     for my $id (keys $cfg->{ids}->%*) {
-        my @storage = ($id, $cfg->{ids}{$id});
-        my @status = eval {
-            $plugin->check_connection(@storage) && $plugin->activate_storage(@storage) ? $plugin->status(@storage) : ();
-        };
+        my @status = eval { activate_storage($cfg, $id); $plugin->status($id, $cfg->{ids}{$id}) };
         warn $@ if $@;
         $info{$id}->@{qw(total avail used active)} = @status ? @status : (0) x 4;
     }

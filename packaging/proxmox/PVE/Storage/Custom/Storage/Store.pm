@@ -27,6 +27,13 @@ sub api ($self, %options) {
 
 sub nbd_socket ($self) { $self->_folder('gateway-sockets') . '/nbd.sock' }
 
+# To be called when the API has answered: a gateway that starts opens this socket first.
+sub expect_nbd_socket ($self) {
+    my $socket = $self->nbd_socket;
+    die "the gateway has no NBD socket: start it with --socket $socket\n" if !-S $socket;
+    return;
+}
+
 # The fields by which a request names the pool and the namespace.
 sub place ($self) {
     return map { $_ => PVE::Storage::Custom::Storage::Names::checked($_, $self->option($_)) }
