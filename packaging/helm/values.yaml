@@ -37,7 +37,8 @@ capacity:
 
 snapshots:
   enabled: true
-  groups: true
+  # Needs the group CRDs of external-snapshotter 8.6 or later. While they are missing, no snapshot at all gets ready.
+  groups: false
   # Makes a VolumeSnapshotClass, and with groups a VolumeGroupSnapshotClass. Their CRDs have to be installed.
   classes: false
   # Serves changed blocks to backup programs. Needs the CRD SnapshotMetadataService, and a Secret of the type

@@ -49,13 +49,6 @@ rules:
     resources: [volumesnapshotcontents]
     verbs: [get, list, watch, update, patch]
   - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotcontents/status], verbs: [update, patch]}
-  - {apiGroups: [groupsnapshot.storage.k8s.io], resources: [volumegroupsnapshotclasses], verbs: [get, list, watch]}
-  - apiGroups: [groupsnapshot.storage.k8s.io]
-    resources: [volumegroupsnapshotcontents]
-    verbs: [get, list, watch, update, patch]
-  - apiGroups: [groupsnapshot.storage.k8s.io]
-    resources: [volumegroupsnapshotcontents/status]
-    verbs: [update, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -144,6 +137,10 @@ spec:
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
       hostNetwork: true
+      # Some kernels give ublk only to the host's processes. The mapper also asks the host whether it shuts down, and
+      # then needs time to release the disks.
+      hostPID: true
+      terminationGracePeriodSeconds: 90
       nodeSelector:
         kubernetes.io/arch: amd64
         kubernetes.io/os: linux
@@ -491,7 +488,7 @@ spec:
             - --kube-api-qps=100
             - --kube-api-burst=200
             - --extra-create-metadata
-            - --feature-gates=CSIVolumeGroupSnapshot=true
+            - --feature-gates=CSIVolumeGroupSnapshot=false
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -50,6 +50,16 @@ public sealed class PackagingTests
         Assert.DoesNotContain("*", manifests);
     }
 
+    [Fact]
+    public void TheMapperSeesItsHostAndHasTimeForAShutdown()
+    {
+        string[] manifests = Repository.Read("packaging/kubernetes/driver.yaml").Split("\n---\n");
+        string mapper = Assert.Single(manifests, one => one.Contains("hostPID: true"));
+        Assert.Contains("args: [mapper, run]", mapper);
+        Assert.Contains("terminationGracePeriodSeconds: 90", mapper);
+        Assert.Matches(@"(?m)^ +nsenter\b", Repository.Read("packaging/fill-image"));
+    }
+
     // Units stop in the reverse order of their start, and systemctl waits only for the unit that it was given.
     [Fact]
     public void DaemonsEndBeforeTheirTargetCountsAsStopped() =>

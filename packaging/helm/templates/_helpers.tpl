@@ -33,6 +33,13 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{- define "storage.binding" -}}
+subjects:
+  - kind: ServiceAccount
+    name: {{ .Release.Name }}-controller
+    namespace: {{ .Release.Namespace | quote }}
+{{- end }}
+
 {{- define "storage.unprivileged" -}}
 securityContext:
   allowPrivilegeEscalation: false

@@ -17,6 +17,10 @@ spec:
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
       hostNetwork: true
+      # Some kernels give ublk only to the host's processes. The mapper also asks the host whether it shuts down, and
+      # then needs time to release the disks.
+      hostPID: true
+      terminationGracePeriodSeconds: 90
       {{- include "storage.placement" (list . .Values.node) | nindent 6 }}
       containers:
         - name: mapper

@@ -1,9 +1,3 @@
-{{- define "storage.binding" -}}
-subjects:
-  - kind: ServiceAccount
-    name: {{ .Release.Name }}-controller
-    namespace: {{ .Release.Namespace | quote }}
-{{- end -}}
 # Only the controller has rights. The pods of the nodes do not even get a token.
 apiVersion: v1
 kind: ServiceAccount
@@ -42,15 +36,6 @@ rules:
     resources: [volumesnapshotcontents]
     verbs: [get, list, watch, update, patch]
   - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotcontents/status], verbs: [update, patch]}
-  {{- if .Values.snapshots.groups }}
-  - {apiGroups: [groupsnapshot.storage.k8s.io], resources: [volumegroupsnapshotclasses], verbs: [get, list, watch]}
-  - apiGroups: [groupsnapshot.storage.k8s.io]
-    resources: [volumegroupsnapshotcontents]
-    verbs: [get, list, watch, update, patch]
-  - apiGroups: [groupsnapshot.storage.k8s.io]
-    resources: [volumegroupsnapshotcontents/status]
-    verbs: [update, patch]
-  {{- end }}
   {{- end }}
   {{- if .Values.snapshots.metadata.enabled }}
   # Checking who asks for changed blocks.

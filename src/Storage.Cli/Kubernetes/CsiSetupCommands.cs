@@ -34,7 +34,11 @@ internal static class CsiSetupCommands
     };
     private static readonly Option<bool> s_snapshots = new("--snapshot-classes")
     {
-        Description = "Add classes for snapshots and group snapshots; Kubernetes must have their CRDs.",
+        Description = "Add classes for snapshots; Kubernetes must have their CRDs.",
+    };
+    private static readonly Option<bool> s_groups = new("--group-snapshots")
+    {
+        Description = "Serve group snapshots too. No snapshot works then without the group CRDs of snapshotter 8.6.",
     };
     private static readonly Option<string?> s_kubeNamespace = new("--kube-namespace")
     {
@@ -71,6 +75,7 @@ internal static class CsiSetupCommands
             s_pool,
             s_namespace,
             s_snapshots,
+            s_groups,
             s_kubeNamespace,
             s_kubelet,
             s_name,
@@ -133,11 +138,12 @@ internal static class CsiSetupCommands
 
     private static DriverInstallation InstallationOf(Invocation run)
     {
-        if (run.Get(s_secretOnly) ? run.Has(s_image) || run.Has(s_snapshots) || run.Has(s_kubelet) : !run.Has(s_image))
+        bool shapesDriver = run.Has(s_image) || run.Has(s_snapshots) || run.Has(s_groups) || run.Has(s_kubelet);
+        if (run.Get(s_secretOnly) ? shapesDriver : !run.Has(s_image))
         {
             throw new OperatorException(
                 "give --image with the image's name in your registry. Or give --secret-only, and leave --image, "
-                    + "--snapshot-classes and --kubelet-dir to the values of the Helm chart."
+                    + "--snapshot-classes, --group-snapshots and --kubelet-dir to the values of the Helm chart."
             );
         }
 
@@ -149,6 +155,7 @@ internal static class CsiSetupCommands
             KubeNamespace = run.Get(s_kubeNamespace) ?? DriverInstallation.UsualKubeNamespace,
             KubeletFolder = run.Get(s_kubelet) ?? DriverInstallation.UsualKubeletFolder,
             HasSnapshotClasses = run.Get(s_snapshots),
+            HasGroupSnapshots = run.Get(s_groups),
         };
         wanted.Check();
         return wanted;

@@ -31,6 +31,10 @@ public sealed partial record DriverInstallation
     /// <summary>Classes for snapshots are made too, which needs their CRDs.</summary>
     public bool HasSnapshotClasses { get; init; }
 
+    /// <summary>Group snapshots are served. Without their CRDs, the snapshotter then takes no snapshots at all.
+    /// </summary>
+    public bool HasGroupSnapshots { get; init; }
+
     /// <summary>Checks all names. None that passes needs quotes in YAML.</summary>
     /// <exception cref="OperatorException">One is not valid.</exception>
     public void Check()

@@ -16,7 +16,11 @@ public static partial class DriverManifests
         var text = new StringBuilder(NamespaceAndSecret(wanted.KubeNamespace, secret));
         if (wanted.Image is not null)
         {
-            string built = Read("driver.yaml") + (wanted.HasSnapshotClasses ? Read("snapshot-classes.yaml") : "");
+            string built = 
+                Read("driver.yaml")
+                + (wanted.HasSnapshotClasses ? Read("snapshot-classes.yaml") : "")
+                + (wanted.HasGroupSnapshots ? Read("group-rights.yaml") : "")
+                + (wanted is { HasSnapshotClasses: true, HasGroupSnapshots: true } ? Read("group-class.yaml") : "");
 
             // One pass, so that nothing which the user has typed is taken for a default.
             text.Append(Defaults().Replace(built, match => Replace(match, wanted, secret)));
@@ -55,6 +59,7 @@ public static partial class DriverManifests
             ['i', ..] => $"image: \"{wanted.Image}\"",
             ['n', ..] => $"namespace: \"{wanted.KubeNamespace}\"",
             ['s', ..] => $"secret-revision: \"{secret.Revision}\"",
+            ['C', ..] => wanted.HasGroupSnapshots ? "CSIVolumeGroupSnapshot=true" : match.Value,
             ['/', ..] => wanted.KubeletFolder,
             _ => $"{match.Groups["item"]}--pool={wanted.Pool}"
                 + (wanted.Namespace is null ? "" : $"{match.Groups["item"]}--namespace={wanted.Namespace}"),
@@ -70,7 +75,7 @@ public static partial class DriverManifests
 
     [GeneratedRegex(
         """image: "storage:[^"]+"|namespace: "storage-csi"|secret-revision: ""|/var/lib/kubelet"""
-            + @"|(?<item>\n +- )--pool=volumes"
+            + @"|CSIVolumeGroupSnapshot=false|(?<item>\n +- )--pool=volumes"
     )]
     private static partial Regex Defaults();
 }

@@ -107,6 +107,27 @@ public sealed class DriverSetupTests : IDisposable
     }
 
     [Theory]
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    public void NothingNeedsTheGroupCrdsUnlessGroupsAreAskedFor(bool classes, bool groups)
+    {
+        var wanted = new DriverInstallation
+        {
+            Image = "storage:2",
+            KubeNamespace = "disks",
+            HasSnapshotClasses = classes,
+            HasGroupSnapshots = groups,
+        };
+        string printed = DriverManifests.Write(wanted, new(s_cluster, null));
+        Assert.Equal([groups ? "true" : "false"], ValuesOf(printed, "CSIVolumeGroupSnapshot=(.*)"));
+        Assert.Equal(groups, printed.Contains("groupsnapshot.storage", StringComparison.Ordinal));
+        Assert.Equal(groups && classes, printed.Contains("kind: VolumeGroupSnapshotClass", StringComparison.Ordinal));
+        Assert.Equal(["\"disks\""], ValuesOf(printed, @"\bnamespace: (.*)"));
+    }
+
+    [Theory]
     [MemberData(nameof(BadNames))]
     public void ANameThatCouldChangeTheYamlIsRefused(string option, string value)
     {

@@ -1,7 +1,8 @@
 """Runs a pod of a DaemonSet outside of the kubelet's user namespace, in which no disk could be mounted.
 
 Each container gets what the manifest says: its image's files and nothing else of this machine, its arguments, its
-environment, its mounts, and mount and PID namespaces of its own.
+environment, its mounts, and mount and PID namespaces of its own. The mapper gets a PID namespace in spite of hostPID,
+because that ends its servers with it, as a runtime would.
 """
 
 import base64

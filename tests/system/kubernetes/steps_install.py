@@ -40,11 +40,11 @@ def chart(world: World) -> None:
     say("'csi setup' prints what the chart makes of the same values")
     world.storage("volume", "namespace", "create", "shop")
     tenant = ["--name=shop", "--namespace=shop", "--kube-namespace=disks"]
-    own = ["--image=example.org/storage:2", "--kubelet-dir=/srv/kubelet", "--snapshot-classes"]
+    own = ["--image=example.org/storage:2", "--kubelet-dir=/srv/kubelet", "--snapshot-classes", "--group-snapshots"]
     printed = world.ask("csi", "setup", *tenant, *own)
     secret = world.storage("csi", "setup", *tenant, "--secret-only")
     values = {"image": "example.org/storage:2", "kubeletDir": "/srv/kubelet", "volumeNamespace": "shop"}
-    values |= {"snapshots": {"classes": True}, "secret": {"revision": printed["revision"]}}
+    values |= {"snapshots": {"classes": True, "groups": True}, "secret": {"revision": printed["revision"]}}
     file = world.folder / "values.json"
     file.write_text(json.dumps(values))
     assert objects(printed["manifests"]) == objects(secret + helm("template", "--namespace=disks", "--values", file))

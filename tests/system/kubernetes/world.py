@@ -55,7 +55,8 @@ class World(Cluster):
 
     def install(self) -> None:
         """Applies what 'csi setup' prints, and changes what this Kubernetes lacks: a pod network and a real root."""
-        manifests = self.setup("--image", IMAGE, "--kubelet-dir", self.sandbox.kubelet_folder, "--snapshot-classes")
+        snapshots = ["--snapshot-classes", "--group-snapshots"]
+        manifests = self.setup("--image", IMAGE, "--kubelet-dir", self.sandbox.kubelet_folder, *snapshots)
         self.api.kubectl("apply", "-f", "-", text=manifests)
         on_host = {"spec": {"replicas": 0, "template": {"spec": {"hostNetwork": True}}}}
         self.in_namespace("patch", "deployment/storage-csi-controller", "-p", json.dumps(on_host))
