@@ -377,6 +377,29 @@ public sealed class AttachmentTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    public void AFenceThatWasPausedBeforeItsWriteSparesANodeThatHasReturned(bool opens) =>
+        Run(async gateway =>
+        {
+            await AttachAsync("a");
+            var (paused, resume) = (new TaskCompletionSource(), new TaskCompletionSource());
+            VolumeStore store = _world.NewStore(
+                before: (_, operation) => operation.IsWrite && paused.TrySetResult() ? resume.Task : Task.CompletedTask
+            );
+            NodeSilence? silence = await NodeSilence.WatchAsync(store, s_disk, "a", default);
+            Task<bool> fence = store.Attacher.TryDetachSilentAsync(s_disk, silence!, default).AsTask();
+            await paused.Task;
+            using VolumeSession? guest = opens ? await OpenAsync(gateway, "a") : null;
+            await (opens ? Task.CompletedTask : _service.SpareAsync(Disk, Caller.Self, default));
+            resume.SetResult();
+
+            Assert.False(await fence);
+            AttachmentList list = await _service.ListAsync(new() { Volume = Disk }, Caller.Self, default);
+            Assert.Equal("attached", Assert.Single(list.Attachments).State);
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
     public void AGatewayThatWakesUpAfterItWasFoundSilentIsNotFenced(bool wakes) =>
         Run(async _ =>
         {

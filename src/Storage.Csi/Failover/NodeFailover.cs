@@ -6,7 +6,7 @@ namespace Storage.Csi.Failover;
 /// <code>
 /// watch     the node's maps, until one shows a sign of life or all count as dead
 /// mark      the pods that are to leave, on the node; this fails if the node has changed, as by returning
-/// fence     their volumes; each fence fails if the map has shown a sign of life since, or was made anew
+/// fence     their volumes; each fence fails if the map has shown a sign of life since, or was spared
 /// delete    the pods, without waiting for the kubelet
 /// release   the volumes from the node's status.volumesInUse, and remove the mark
 /// delete    the VolumeAttachments
@@ -92,9 +92,14 @@ internal sealed class NodeFailover(KubernetesApi api, IVolumeFence fence, Failov
         }
 
         List<KubernetesPod> pods = await api.ListPodsAsync(node.Id.Name, cancellation);
-        IEnumerable<KubernetesPod> marked = pods.Where(pod => node.MarkedPods.Contains(pod.Id.Uid));
+        List<KubernetesPod> marked = pods.FindAll(pod => node.MarkedPods.Contains(pod.Id.Uid));
+
+        // The controller that has set the mark may be paused just before its fence. If it went on after the pods were
+        // replaced and the mark was removed, it would fence the new pods, and nobody would restart those.
+        string[] volumes = [.. node.Volumes.Union(marked.SelectMany(pod => pod.Volumes))];
+        Dictionary<string, bool> spared = await ForEachAsync("spare", volumes, SpareAsync, cancellation);
         (List<ObjectReference> deleted, List<string> refused) = await DeleteAsync(
-            marked,
+            marked.Where(pod => pod.Volumes.All(spared.ContainsKey)),
             isForced: false,
             cancellation
         );
@@ -104,7 +109,15 @@ internal sealed class NodeFailover(KubernetesApi api, IVolumeFence fence, Failov
             await recorder.DeletedAsync(pod, message, cancellation);
         }
 
-        return await api.TryUpdateNodeAsync(node, refused, [], cancellation) && refused.Count == 0;
+        List<string> left =
+            spared.Count == volumes.Length ? refused : [.. node.MarkedPods.Except(deleted.Select(pod => pod.Uid))];
+        return await api.TryUpdateNodeAsync(node, left, [], cancellation) && left.Count == 0;
+
+        async Task<bool> SpareAsync(string volume, CancellationToken token)
+        {
+            await fence.SpareAsync(volume, token);
+            return true;
+        }
     }
 
     private static IEnumerable<string> UidsOf(IEnumerable<KubernetesPod> pods) => pods.Select(pod => pod.Id.Uid);

@@ -15,6 +15,9 @@ internal interface IVolumeFence
     /// <summary>Watches the node's map of a volume for <see cref="VolumeFence.Silence"/>.</summary>
     /// <returns>The way to fence it; null if it shows a sign of life.</returns>
     Task<FenceIfSilent?> WatchAsync(string volume, string node, CancellationToken cancellation);
+
+    /// <summary>Voids each way to fence a volume that any controller has got so far.</summary>
+    Task SpareAsync(string volume, CancellationToken cancellation);
 }
 
 /// <summary>Asks the cluster's services. A volume that does not exist is silent, and needs no fence.</summary>
@@ -43,6 +46,20 @@ internal sealed class VolumeFence(ICsiCluster cluster) : IVolumeFence
         catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
         {
             return s_needless;
+        }
+    }
+
+    public async Task SpareAsync(string volume, CancellationToken cancellation)
+    {
+        if (VolumeId.TryParse(volume) is { } id)
+        {
+            await cluster.CallAsync(
+                (services, token) =>
+                    new ValueTask<VolumeName>(
+                        services.Attachments.SpareAsync(id.Reference, Caller.Self, token)
+                    ).OrNullAsync(),
+                cancellation
+            );
         }
     }
 

@@ -78,6 +78,23 @@ public sealed class AttachmentService(ServiceContext context)
             cancellation
         );
 
+    /// <summary>Keeps <see cref="TryDetachSilentAsync"/> from acting on any earlier finding, also where it is under
+    /// way. The caller needs to write to the volume's namespace.</summary>
+    /// <returns>The volume's name.</returns>
+    /// <exception cref="VolumeException">There is no such volume.</exception>
+    public Task<VolumeName> SpareAsync(string volume, Caller caller, CancellationToken cancellation) =>
+        InPlaceAsync(
+            volume,
+            Access.All,
+            caller,
+            async name =>
+            {
+                await context.Store.Attacher.SpareAsync(name, cancellation);
+                return name;
+            },
+            cancellation
+        );
+
     /// <summary>Describes a volume's attachments. A snapshot has none, and neither has a moved volume's old name.
     /// </summary>
     internal static IEnumerable<Attachment> ActiveOf(VolumeInfo info) =>

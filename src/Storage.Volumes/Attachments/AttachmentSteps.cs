@@ -182,8 +182,23 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
     }
 
     /// <summary>Ends a round: stores the attachments, whoever has the volume open.</summary>
+    /// <param name="after">The new attachments.</param>
+    /// <param name="reliesOnOpeners">The decision no longer holds if the openers have changed, or a command has run.
+    /// </param>
     /// <returns>False if the header has changed since it was read.</returns>
-    public ValueTask<bool> TryStoreAsync(VolumeAttachments after) => TryStoreAsync(Guarded(), after);
+    public ValueTask<bool> TryStoreAsync(VolumeAttachments after, bool reliesOnOpeners = false)
+    {
+        ObjectOperation operation = Guarded();
+        if (reliesOnOpeners)
+        {
+            byte[] stamp = HeaderNumber.Encode(Head.CommandStamp);
+            operation
+                .AddAttribute(OperationCode.CompareAttribute, VolumeOpeners.Attribute, Head.Openers.Packed)
+                .AddAttribute(OperationCode.CompareAttribute, VolumeHead.StampAttribute, stamp);
+        }
+
+        return TryStoreAsync(operation, after);
+    }
 
     // Without the second step an OSD that lacks the newest map would still take a fenced owner's write, also after the
     // next node has read or written that place. The barrier makes whoever only reads look at the header again.

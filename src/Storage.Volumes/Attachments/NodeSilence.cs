@@ -8,6 +8,7 @@ public sealed class NodeSilence
 {
     private readonly GatewayWatch _gateways;
     private VolumeInfo _seen;
+    private ulong _stamp;
 
     private NodeSilence(VolumeStore store, VolumeInfo volume, string node)
     {
@@ -46,6 +47,8 @@ public sealed class NodeSilence
                 case GatewayState.Alive:
                     return null;
                 case GatewayState.Dead when hasWaited:
+                    VolumeHead head = await new VolumeLockSteps(store.Client, silence._seen).ReadAsync(cancellation);
+                    silence._stamp = head.CommandStamp;
                     return silence;
             }
 
@@ -55,9 +58,11 @@ public sealed class NodeSilence
     }
 
     /// <summary>Whether the volume has the same attachment to the node as then, and no gateway has opened it for the
-    /// node or shown a sign of life since.</summary>
-    internal async ValueTask<bool> LastsAsync(VolumeInfo now, CancellationToken cancellation) =>
-        now.PoolId == _seen.PoolId
+    /// node or shown a sign of life since. Any command in between voids the finding too, which
+    /// <see cref="VolumeAttacher.SpareAsync"/> relies on.</summary>
+    internal async ValueTask<bool> LastsAsync(VolumeInfo now, VolumeHead head, CancellationToken cancellation) =>
+        head.CommandStamp == _stamp
+        && now.PoolId == _seen.PoolId
         && now.Id == _seen.Id
         && now.Attachments.Find(Node) == _seen.Attachments.Find(Node)
         && await LookAsync(now, cancellation) == GatewayState.Dead;

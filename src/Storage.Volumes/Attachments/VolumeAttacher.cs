@@ -127,6 +127,19 @@ public sealed class VolumeAttacher(VolumeStore store)
     ) =>
         await DetachByForceAsync(await BeginAsync(name, cancellation), silence.Node, silence, cancellation) is not null;
 
+    /// <summary>Voids every <see cref="NodeSilence"/> of a volume. A process that was paused between its finding and
+    /// its fence then changes nothing when it goes on.</summary>
+    /// <param name="name">The volume.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async ValueTask SpareAsync(VolumeName name, CancellationToken cancellation)
+    {
+        AttachmentSteps steps = await BeginAsync(name, cancellation);
+        while (await steps.ReadAsync() is { Any: true } same && !await steps.TryStoreAsync(same))
+        {
+            await steps.PauseAsync();
+        }
+    }
+
     /// <summary>Forgets that a volume was detached from a node by force, so that the node counts as any other again.
     /// </summary>
     /// <param name="name">The volume.</param>
@@ -328,11 +341,21 @@ public sealed class VolumeAttacher(VolumeStore store)
             before = await steps.ReadAsync();
             ending = ActiveOf(steps, node);
             isAttached = ending.Any(record => record.State == AttachmentState.Attached);
-            if (isAttached && condition is not null && !await condition.LastsAsync(steps.Info, cancellation))
+            if (
+                isAttached
+                && condition is not null
+                && !await condition.LastsAsync(steps.Info, steps.Head, cancellation)
+            )
             {
                 return null;
             }
-        } while (isAttached && !await steps.TryStoreAsync(InState(before, ending, AttachmentState.Detaching)));
+        } while (
+            isAttached
+            && !await steps.TryStoreAsync(
+                InState(before, ending, AttachmentState.Detaching),
+                reliesOnOpeners: condition is not null
+            )
+        );
 
         string[] names = [.. ending.Select(record => record.Name)];
         while (true)

@@ -16,7 +16,8 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
     /// <summary>Attribute with <see cref="Maintenance"/>, u64; missing while no command holds the lock.</summary>
     public const string MaintenanceAttribute = "maintenance";
 
-    private const string StampAttribute = "command_stamp";
+    /// <summary>Attribute with <see cref="CommandStamp"/>, u64.</summary>
+    public const string StampAttribute = "command_stamp";
 
     /// <summary>The number of the last command that has relied on <see cref="Openers"/>, for
     /// <see cref="CommandWatch"/>; 0 for none.</summary>

@@ -19,6 +19,7 @@ internal sealed class FailoverScene : IVolumeFence, IAsyncDisposable
 
     private readonly KubernetesConnection _connection;
     private readonly Dictionary<string, string[]> _volumesOfPods = [];
+    private readonly ConcurrentDictionary<string, int> _spared = [];
 
     private FailoverScene(FakeKubernetes kubernetes)
     {
@@ -34,8 +35,8 @@ internal sealed class FailoverScene : IVolumeFence, IAsyncDisposable
 
     public KubernetesApi Api { get; }
 
-    /// <summary>As <see cref="FakeKubernetes.Before"/>, and also with <c>WATCH VOLUME</c> and <c>FENCE VOLUME</c>.
-    /// </summary>
+    /// <summary>As <see cref="FakeKubernetes.Before"/>, and also with <c>WATCH VOLUME</c>, <c>FENCE VOLUME</c> and
+    /// <c>SPARE VOLUME</c>.</summary>
     public Func<string, int?> Before { get; set; } = _ => null;
 
     public HashSet<string> Alive { get; } = [];
@@ -139,8 +140,16 @@ internal sealed class FailoverScene : IVolumeFence, IAsyncDisposable
 
     public Task<FenceIfSilent?> WatchAsync(string volume, string node, CancellationToken cancellation)
     {
-        FenceIfSilent fence = _ => Task.FromResult(Fence(volume, node));
+        int spared = _spared.GetValueOrDefault(volume);
+        FenceIfSilent fence = _ => Task.FromResult(Fence(volume, node, spared));
         return Task.FromResult(IsSilent("WATCH", volume, node) ? fence : null);
+    }
+
+    public Task SpareAsync(string volume, CancellationToken cancellation)
+    {
+        IsSilent("SPARE", volume, "");
+        _spared.AddOrUpdate(volume, 1, (_, count) => count + 1);
+        return Task.CompletedTask;
     }
 
     public async ValueTask DisposeAsync()
@@ -154,9 +163,9 @@ internal sealed class FailoverScene : IVolumeFence, IAsyncDisposable
             ? node != "host1" || !Alive.Contains(volume)
             : throw new IOException("the cluster is away");
 
-    private bool Fence(string volume, string node)
+    private bool Fence(string volume, string node, int spared)
     {
-        bool isSilent = IsSilent("FENCE", volume, node);
+        bool isSilent = IsSilent("FENCE", volume, node) && spared == _spared.GetValueOrDefault(volume);
         if (isSilent && node == "host1")
         {
             Fenced[volume] = true;

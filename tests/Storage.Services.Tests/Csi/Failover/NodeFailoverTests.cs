@@ -165,6 +165,41 @@ public sealed class NodeFailoverTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task AControllerThatWasPausedBeforeItsFenceSparesANodeThatHasReturned()
+    {
+        _scene.AddPod("db-0", "a");
+        _scene.Before = request =>
+        {
+            if (request == "FENCE a")
+            {
+                _scene.SetReady("n1", "True");
+                Assert.True(Task.Run(_scene.AttemptAsync).Result);
+                _scene.AddPod("db-0", "a");
+            }
+
+            return null;
+        };
+        Assert.False(await _scene.AttemptAsync());
+        Assert.Empty(_scene.Fenced);
+        Assert.Equal(["db-0"], _scene.PodNames);
+        Assert.Empty((await _scene.NodeAsync()).MarkedPods);
+    }
+
+    [Fact]
+    public async Task APodKeepsItsMarkUntilItsVolumesAreSpared()
+    {
+        AddTwoPods();
+        _scene.Before = request => request.StartsWith("FENCE", StringComparison.Ordinal) ? 503 : null;
+        Assert.False(await _scene.AttemptAsync());
+
+        _scene.SetReady("n1", "True");
+        _scene.Before = request => request == "SPARE b" ? 503 : null;
+        Assert.False(await _scene.AttemptAsync());
+        Assert.Equal(["db-0"], _scene.PodNames);
+        Assert.Single((await _scene.NodeAsync()).MarkedPods);
+    }
+
+    [Fact]
     public async Task AVolumeIsReleasedOnlyWhenNoPodWantsIt()
     {
         AddTwoPods();
