@@ -11,6 +11,22 @@ internal sealed class LinuxFileSystems : IFileSystems
     private const long UnusableTailBytes = 8 << 20;
     private const int Ext4Superblock = 1024; // its offset
 
+    // A volume may go to any node, so it gets only features that Linux 5.14 has. The defaults of the tools are those of
+    // the machine that has built the image.
+    private const string Ext4Features =
+        "none,has_journal,ext_attr,resize_inode,dir_index,filetype,extent,64bit,flex_bg,sparse_super,large_file,"
+        + "huge_file,dir_nlink,extra_isize,metadata_csum";
+
+    // mkfs.xfs refuses the name of a feature that it does not know, so each has the first version that takes it.
+    private static readonly (Version Since, string Options)[] s_xfsFeatures =
+    [
+        (new(5, 1), "-m crc=1,finobt=1,reflink=1,rmapbt=0 -i sparse=1"),
+        (new(5, 10), "-m bigtime=1,inobtcount=1"),
+        (new(5, 19), "-i nrext64=0"),
+        (new(6, 10), "-i exchange=0 -n parent=0"),
+        (new(6, 13), "-m metadir=0"),
+    ];
+
     public string? WhyNotGrowable(string fileSystem)
     {
         const string Field = "CapEff:";
@@ -31,11 +47,15 @@ internal sealed class LinuxFileSystems : IFileSystems
     public Task FormatAsync(string device, string fileSystem, long sizeBytes) =>
         Blocking.RunAsync(() =>
             fileSystem == VolumeAccess.Xfs
-                ? LinuxDisks.Run("mkfs.xfs", "-q", "-f", "-K", "-s", "size=4096", device)
+                ? LinuxDisks.Run(
+                    "mkfs.xfs",
+                    ["-q", "-f", "-K", "-s", "size=4096", .. XfsFeatures(LinuxDisks.Run("mkfs.xfs", "-V")), device]
+                )
                 : LinuxDisks.Run(
                     "mkfs.ext4",
                     [
-                        .. "-q -F -m 0 -b 4096 -E nodiscard".Split(' '),
+                        .. "-q -F -m 0 -b 4096 -E nodiscard -O".Split(' '),
+                        Ext4Features,
                         .. sizeBytes < 512 << 20 ? ["-T", "default"] : Array.Empty<string>(),
                         device,
                     ]
@@ -82,6 +102,12 @@ internal sealed class LinuxFileSystems : IFileSystems
                 LinuxDisks.Run("resize2fs", device);
             }
         });
+
+    /// <summary>The options for a mkfs.xfs that has printed a text such as <c>mkfs.xfs version 6.13.0</c>.</summary>
+    internal static string[] XfsFeatures(string versionText) =>
+        Version.TryParse(string.Join('.', versionText.Split(' ')[^1].Split('.', '-').Take(2)), out Version? version)
+            ? [.. s_xfsFeatures.Where(row => row.Since <= version).SelectMany(row => row.Options.Split(' '))]
+            : throw new IOException($"mkfs.xfs has printed '{versionText}', which names no version");
 
     private static DiskContent? Probe(string device)
     {

@@ -41,6 +41,29 @@ public sealed class FileSystemToolTests : IDisposable
         Assert.Equal(new DiskContent("xfs", IsUnfinished: true), await _tools.ProbeAsync(_image));
     }
 
+    [Theory]
+    [InlineData("5.13.0", "rmapbt=0", "nrext64")]
+    [InlineData("6.6.0", "nrext64=0", "exchange")]
+    [InlineData("6.10.1", "parent=0", "metadir")]
+    [InlineData("7.0.0-rc1", "metadir=0", "nrext64=1")]
+    public void MkfsXfsIsToldToLeaveOutEachNewFeatureThatItKnows(string version, string given, string absent)
+    {
+        string options = string.Join(' ', LinuxFileSystems.XfsFeatures($"mkfs.xfs version {version}"));
+        Assert.Contains(given, options);
+        Assert.DoesNotContain(absent, options);
+    }
+
+    [FactWith("mkfs.ext4")]
+    public async Task Ext4HasTheNamedFeaturesWhateverTheMachinesDefaultsAre()
+    {
+        await _tools.FormatAsync(_image, "ext4", Size);
+        Assert.Matches(
+            "features: +has_journal ext_attr resize_inode dir_index filetype extent 64bit flex_bg sparse_super "
+                + "large_file huge_file dir_nlink extra_isize metadata_csum\n",
+            LinuxDisks.Run("dumpe2fs", "-h", _image)
+        );
+    }
+
     [FactWith("mkfs.ext4")]
     public async Task Ext4IsRepairedUnlessThatNeedsADecision()
     {
