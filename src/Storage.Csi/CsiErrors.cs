@@ -44,6 +44,7 @@ internal static class CsiErrors
         failure switch
         {
             Refusal refusal => refusal.StatusCode,
+            RpcException { StatusCode: StatusCode.ResourceExhausted } => StatusCode.ResourceExhausted,
             MapException refusal => CodeOf(refusal.Problem),
             UnauthorizedAccessException => StatusCode.PermissionDenied,
             _ => CodeOf(ServiceException.CodeOf(failure)),

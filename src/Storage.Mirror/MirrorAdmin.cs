@@ -78,6 +78,14 @@ public sealed class MirrorAdmin(MirrorSite site, CancellationToken cancellation)
             await turn.BecomeAsync(MirrorRole.Ending);
         });
 
+    /// <summary>Ends a mirror if it is a primary with its pool's plan, and leaves the volume to that pool.</summary>
+    internal Task ReleaseAsync(string name, MirrorPlan plan) =>
+        RunAsync(name, turn =>
+            turn.Found is { IsGroup: false, Role: MirrorRole.Primary } found && found.Plan == plan
+                ? turn.BecomeAsync(MirrorRole.Ending)
+                : Task.CompletedTask
+        );
+
     /// <summary>Pauses a mirror's transfers, or lets them go on.</summary>
     public Task PauseAsync(string name, bool isPaused) =>
         RunAsync(name, turn => turn.SaveAsync(turn.Record with { IsPaused = isPaused }));

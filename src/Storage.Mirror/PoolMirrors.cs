@@ -1,3 +1,4 @@
+using System.Globalization;
 using Storage.Block;
 using Storage.Volumes;
 
@@ -6,7 +7,33 @@ namespace Storage.Mirror;
 /// <summary>Gives each group of a pool, and each of its other volumes, a mirror.</summary>
 public static class PoolMirrors
 {
+    // This note says that a CSI driver's volume has its mirror from its pool. To delete the volume, the driver writes
+    // a time into it, in seconds since 1970, until which the volume is left out. So one that stays after all, or that
+    // comes back from the trash, is mirrored again.
+    private const string PoolNote = "mirror.pool";
+    private const string Member = "member";
+
     private static readonly KeyValuePair<string, string> s_leftOut = new("mirror", "off");
+    private static readonly TimeSpan s_leave = TimeSpan.FromMinutes(15);
+
+    /// <summary>Asks the monitors to end the mirror that a volume has from its pool, so that it can be removed. This
+    /// needs only the right to write the volume. The other site keeps its copy.</summary>
+    /// <returns>False if the volume has a mirror of its own or of a group, or is a copy.</returns>
+    public static async Task<bool> TryAskToLeaveAsync(
+        VolumeStore store,
+        VolumeInfo volume,
+        CancellationToken cancellation
+    )
+    {
+        if (volume.Mirror.IsCopy || await store.Metadata.FindAsync(volume, PoolNote, cancellation) is null)
+        {
+            return false;
+        }
+
+        string until = (store.Time.GetUtcNow() + s_leave).ToUnixTimeSeconds().ToString(CultureInfo.InvariantCulture);
+        await store.Metadata.SetMetadataAsync(volume.Name, PoolNote, until, cancellation);
+        return true;
+    }
 
     /// <summary>Notes in a volume's metadata that it is not mirrored with its pool.</summary>
     internal static ValueTask LeaveOutAsync(MirrorSite site, VolumeName volume, CancellationToken cancellation) =>
@@ -42,6 +69,18 @@ public static class PoolMirrors
             }
         }
 
+        foreach (MirrorRecord mirror in (await site.Mirrors.ListAsync(cancellation)).Values)
+        {
+            try
+            {
+                await FollowNoteAsync(site, pool, plan, mirror, cancellation);
+            }
+            catch (VolumeException e)
+            {
+                problem ??= $"the mirror of volume {mirror.Name} cannot follow its note {PoolNote}: {e.Message}";
+            }
+        }
+
         if (problem is not null)
         {
             throw new VolumeException(VolumeProblem.Conflict, problem);
@@ -53,7 +92,9 @@ public static class PoolMirrors
             {
                 foreach (VolumeInfo volume in volumes)
                 {
-                    if ((await site.Volumes.Metadata.ListMetadataAsync(volume.Name, cancellation)).Contains(s_leftOut))
+                    var notes = await site.Volumes.Metadata.ListMetadataAsync(volume.Name, cancellation);
+                    string? note = notes.FirstOrDefault(one => one.Key == PoolNote).Value;
+                    if (notes.Contains(s_leftOut) || (!isGroup && IsLeaving(site, volume, note)))
                     {
                         return false;
                     }
@@ -78,6 +119,48 @@ public static class PoolMirrors
                 problem ??= $"{(isGroup ? "group" : "volume")} {name} has no mirror of its own: {e.Message}";
                 return false;
             }
+        }
+    }
+
+    private static bool IsLeaving(MirrorSite site, VolumeInfo volume, string? note) =>
+        DriverVolumes.IsDeleted(volume)
+        || (
+            long.TryParse(note, NumberStyles.None, CultureInfo.InvariantCulture, out long until)
+            && site.Time.GetUtcNow().ToUnixTimeSeconds() < until
+        );
+
+    // A mirror with another plan than the pool's is an operator's own, and only an operator ends it.
+    private static async Task FollowNoteAsync(
+        MirrorSite site,
+        string pool,
+        MirrorPlan plan,
+        MirrorRecord mirror,
+        CancellationToken cancellation
+    )
+    {
+        var name = VolumeName.Parse(mirror.Name);
+        VolumeStore store = site.Volumes;
+        if (
+            name.Pool != pool
+            || mirror is not { IsGroup: false, Role: MirrorRole.Primary }
+            || await store.GetAsync(name, cancellation).OrNullAsync() is not { } volume
+        )
+        {
+            return;
+        }
+
+        string? note = await store.Metadata.FindAsync(volume, PoolNote, cancellation);
+        if (mirror.Plan == plan && IsLeaving(site, volume, note))
+        {
+            await new MirrorAdmin(site, cancellation).ReleaseAsync(mirror.Name, plan);
+        }
+        else if (
+            (mirror.Plan == plan ? Member : null) is var wanted
+            && note != wanted
+            && await store.Metadata.FindAsync(volume, DriverVolumes.Note, cancellation) is not null
+        )
+        {
+            await store.Metadata.SetMetadataAsync(name, PoolNote, wanted, cancellation);
         }
     }
 }

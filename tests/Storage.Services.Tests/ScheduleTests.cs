@@ -89,6 +89,24 @@ public sealed class ScheduleTests
         });
 
     [Fact]
+    public void AScheduleRestsWhileOnlySnapshotsKeepAVolumeThatKubernetesHasDeleted() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await CreateAsync(Request());
+            string deleted = Storage.Volumes.DriverVolumes.DeletedName(
+                (await _world.Store.GetAsync(Name("disk"))).Uuid
+            );
+            await _world.Store.RenameAsync(Name("disk"), Name(deleted));
+            await using var gateway = _world.Start();
+            await _world.UntilAsync(async () => (await GetAsync()).State == "paused");
+            Assert.Empty(await _world.Volumes.SnapshotsAsync(deleted));
+
+            await _world.Store.RenameAsync(Name(deleted), Name("disk"));
+            Assert.Equal("active", (await NextRunAsync()).State);
+        });
+
+    [Fact]
     public void HealthNamesAScheduleThatNoGatewayRunsOrThatKeepsFailing() =>
         _world.Run(async () =>
         {

@@ -69,6 +69,7 @@ internal sealed class AttachmentCalls(ControllerCall call)
         catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
         {
             // A volume that is gone is attached nowhere.
+            await MissingVolume.ConfirmAsync(call, VolumeId.Parse(request.VolumeId));
         }
 
         return new ControllerUnpublishVolumeResponse();

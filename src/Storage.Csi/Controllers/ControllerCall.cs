@@ -83,5 +83,32 @@ internal sealed record ControllerCall(
     public ValueTask RequireAsync(Place place) =>
         Services.Context.Rights.RequireAsync(new Caller(Own), place.Pool, place.Namespace, Access.All, Cancellation);
 
+    /// <summary>Refuses a pool that holds something else than volumes, which only rights would keep the driver from.
+    /// </summary>
+    public async Task RequirePoolOfVolumesAsync(string name)
+    {
+        ClusterMap map = await Store.Client.WaitForMapAsync(Epoch.None, Cancellation);
+        if (
+            map.FindPool(name) is { } pool
+            && (ProtectedPools.IsOfS3(pool) || pool.Application == PoolInfo.MirrorApplication)
+        )
+        {
+            throw ClassParameters.Wrong("pool", name, "it is not for volumes; name a pool with the application block");
+        }
+    }
+
+    /// <summary>Gives a snapshot's refusal the code for a limit, if it came because a volume has no room for another
+    /// one. The services call that request invalid.</summary>
+    public async Task RefuseAtSnapshotLimitAsync(Exception refusal, IEnumerable<VolumeId> volumes)
+    {
+        foreach (VolumeId id in CsiErrors.CodeOf(refusal) == StatusCode.InvalidArgument ? volumes : [])
+        {
+            if (await FindAsync(id) is { } volume && VolumeGuards.IsAtSnapshotLimit(volume))
+            {
+                throw CsiErrors.Of(StatusCode.ResourceExhausted, refusal.Message);
+            }
+        }
+    }
+
     private Principal Own => Store.Client.Identity ?? Caller.Self.Principal;
 }

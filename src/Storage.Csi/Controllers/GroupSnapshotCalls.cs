@@ -41,6 +41,7 @@ internal sealed class GroupSnapshotCalls(ControllerCall call)
             throw;
         }
 
+        await RefuseRemainsAsync(name, volumes);
         foreach (VolumeInfo volume in volumes)
         {
             await VolumeNotes.AdoptAsync(call, volume);
@@ -57,7 +58,13 @@ internal sealed class GroupSnapshotCalls(ControllerCall call)
         }
         catch (Exception e) when (CsiErrors.IsFinal(e))
         {
-            await RemoveAsync(name, []);
+            // Another call may have finished it, and handed it out.
+            if ((await _groups.FindAsync(name))?.Find(name) is not { IsWhole: true })
+            {
+                await RemoveAsync(name, []);
+            }
+
+            await call.RefuseAtSnapshotLimitAsync(e, ids);
             throw;
         }
 
@@ -133,6 +140,19 @@ internal sealed class GroupSnapshotCalls(ControllerCall call)
             },
         };
         return snapshot.Snapshots.Count == record.Parts.Count ? snapshot : null;
+    }
+
+    // Somebody has removed a part of a finished snapshot, or its group. The other parts are still the caller's.
+    private async Task RefuseRemainsAsync(string name, List<VolumeInfo> volumes)
+    {
+        VolumeGroup? group = await _groups.FindAsync(name);
+        bool hasRemains = group is null
+            ? volumes.Exists(volume => volume.Snapshots.Find(name) is { State: SnapshotState.Ready })
+            : group.Find(name) is { IsWhole: true } && await FindAsync(name) is null;
+        if (hasRemains)
+        {
+            throw CsiErrors.Exists($"group snapshot {name} exists, but is no longer whole: delete it first");
+        }
     }
 
     // What an earlier call for these volumes has begun can never be finished once one of them is deleted.

@@ -63,7 +63,15 @@ internal sealed class SnapshotCalls(ControllerCall call)
             await call.Services.Snapshots.RemoveAsync(new() { Snapshot = snapshot }, call.Caller, call.Cancellation);
         }
 
-        await call.Services.Snapshots.CreateAsync(new() { Snapshot = snapshot }, call.Caller, call.Cancellation);
+        try
+        {
+            await call.Services.Snapshots.CreateAsync(new() { Snapshot = snapshot }, call.Caller, call.Cancellation);
+        }
+        catch (VolumeException e)
+        {
+            await call.RefuseAtSnapshotLimitAsync(e, [new VolumeId(volume.Uuid)]);
+            throw;
+        }
     }
 
     public async Task<GetSnapshotResponse> GetAsync(GetSnapshotRequest request) =>

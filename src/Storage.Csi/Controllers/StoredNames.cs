@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using Storage.Block;
+using Storage.Volumes;
 
 namespace Storage.Csi.Controllers;
 
@@ -14,7 +15,6 @@ internal static class StoredNames
     // With this, a snapshot's id stays within the 128 bytes that the specification allows.
     private const int LongestReadable = 80;
     private const string Reserved = "csi.";
-    private const string DeletedPrefix = "csi.deleted.";
     private const string HelperPrefix = "csiclone.";
 
     public static string OfVolume(string name) =>
@@ -29,10 +29,9 @@ internal static class StoredNames
     public static string OfHelper(VolumeName clone) => HelperPrefix + Hash(clone.ToString());
 
     /// <summary>The name under which a deleted volume keeps its snapshots.</summary>
-    public static string OfDeleted(VolumeId volume) => DeletedPrefix + volume;
+    public static string OfDeleted(VolumeId volume) => DriverVolumes.DeletedName(volume.Uuid);
 
-    public static bool IsDeleted(VolumeInfo volume) =>
-        volume.IsRemoving || volume.Name.ShortName == OfDeleted(new VolumeId(volume.Uuid));
+    public static bool IsDeleted(VolumeInfo volume) => volume.IsRemoving || DriverVolumes.IsDeleted(volume);
 
     public static bool IsHelper(string snapshot) => snapshot.StartsWith(HelperPrefix, StringComparison.Ordinal);
 

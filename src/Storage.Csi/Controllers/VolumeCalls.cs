@@ -98,6 +98,7 @@ internal sealed class VolumeCalls(ControllerCall call)
     public async Task<GetCapacityResponse> GetCapacityAsync(GetCapacityRequest request)
     {
         var wanted = ClassParameters.Parse(request.Parameters, call.Options);
+        await call.RequirePoolOfVolumesAsync(wanted.Place.Pool);
 
         // Kubernetes asks with a capability that has no access mode.
         VolumeCapability[] uses = [.. request.VolumeCapabilities.Where(one => one.AccessMode?.Mode > 0)];

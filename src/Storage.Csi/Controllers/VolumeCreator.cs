@@ -64,6 +64,7 @@ internal sealed class VolumeCreator(
 
     private async Task<VolumeInfo> MakeAsync()
     {
+        await call.RequirePoolOfVolumesAsync(order.Name.Pool);
         try
         {
             Contracts.Volume made = await turns.RunAsync<Contracts.Volume>(
@@ -91,7 +92,7 @@ internal sealed class VolumeCreator(
         {
             Volume = order.Name.ToString(),
             Size = size,
-            Metadata = { order.NotesFor(size) },
+            Metadata = { order.NotesFor(size, order.FileSystem) },
             Exclusive = true,
         };
         if (order.Class.IsEncrypted)
@@ -105,13 +106,14 @@ internal sealed class VolumeCreator(
     private async Task<Contracts.Volume> CloneAsync()
     {
         SnapshotId source = order.SourceSnapshot ?? await TakeHelperAsync(order.SourceVolume!.Value);
-        long size = SizeOfCloneOf(await call.GetSnapshotAsync(source.ToString()));
+        VolumeInfo snapshot = await call.GetSnapshotAsync(source.ToString());
+        (long size, string? fileSystem) = await new CloneSource(call, order).CheckAsync(snapshot, source);
         return await call.Services.Clones.CreateAsync(
             new()
             {
                 Snapshot = source.Reference,
                 Volume = order.Name.ToString(),
-                Metadata = { order.NotesFor(size) },
+                Metadata = { order.NotesFor(size, fileSystem) },
                 Exclusive = true,
             },
             call.Caller,
@@ -119,20 +121,10 @@ internal sealed class VolumeCreator(
         );
     }
 
-    // A clone shares its source's data and keys, so it cannot be encrypted otherwise.
-    private long SizeOfCloneOf(VolumeInfo source) =>
-        source.DataOffset > 0 == order.Class.IsEncrypted
-            ? order.Range.Choose(source.UsableSize)
-            : throw CsiErrors.Invalid(
-                order.Class.IsEncrypted
-                    ? "the class is encrypted, but the source is not: choose a class without encryption"
-                    : "the source is encrypted, but the class is not: choose a class with the source's passphrase"
-            );
-
     private async Task<SnapshotId> TakeHelperAsync(VolumeId source)
     {
         VolumeInfo volume = await call.GetAsync(source);
-        _ = SizeOfCloneOf(volume);
+        _ = new CloneSource(call, order).SizeOfCloneOf(volume);
         var helper = new SnapshotId(source, StoredNames.OfHelper(order.Name));
         await new SnapshotCalls(call).TakeAsync(volume, helper.Name);
         return helper;

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Mirror;
 using Storage.Volumes;
 
 namespace Storage.Csi.Controllers;
@@ -10,6 +11,10 @@ namespace Storage.Csi.Controllers;
 /// afterwards, so one of two that race sees both.</summary>
 internal sealed class VolumeDeleter(ControllerCall call)
 {
+    // The monitors look at a mirrored pool every 30 seconds, and the sidecars wait for two minutes.
+    private static readonly TimeSpan s_untilMirrorEnds = TimeSpan.FromSeconds(50);
+    private static readonly TimeSpan s_poll = TimeSpan.FromSeconds(1);
+
     public async Task<DeleteVolumeResponse> DeleteAsync(DeleteVolumeRequest request)
     {
         if (VolumeId.TryParse(request.VolumeId) is { } id)
@@ -21,12 +26,13 @@ internal sealed class VolumeDeleter(ControllerCall call)
     }
 
     /// <summary>Deletes a volume; succeeds if there is none.</summary>
-    /// <exception cref="RpcException">It is attached or mirrored, or has a target.</exception>
+    /// <exception cref="RpcException">It is attached, or has a target or a mirror of its own.</exception>
     public async Task DeleteAsync(VolumeId id)
     {
         if (await call.FindAsync(id) is { } volume && !StoredNames.IsDeleted(volume))
         {
             RefuseInUse(volume);
+            volume = await LeaveMirrorAsync(volume);
             if (volume.Snapshots.Visible.Count == 0 && await TryRemoveAsync(volume))
             {
                 return;
@@ -68,13 +74,6 @@ internal sealed class VolumeDeleter(ControllerCall call)
             throw CsiErrors.Precondition($"volume {volume.Name} is attached to {attachment.Name}: detach it first");
         }
 
-        if (volume.Mirror.IsSome)
-        {
-            throw CsiErrors.Precondition(
-                $"volume {volume.Name} is mirrored: run 'storage mirror disable {volume.Name}' first"
-            );
-        }
-
         // The rename would not mind a target. That of a caller's snapshot holds up only this snapshot's deletion.
         VolumeName? exported = volume.Targets.Contains(0)
             ? volume.Name
@@ -86,6 +85,33 @@ internal sealed class VolumeDeleter(ControllerCall call)
         {
             throw CsiErrors.Precondition($"{exported} has a target: run 'storage target rm {exported}' first");
         }
+    }
+
+    // The driver's identity may not change mirrors, so the monitors end the one that the volume has from its pool.
+    private async Task<VolumeInfo> LeaveMirrorAsync(VolumeInfo volume)
+    {
+        string advice = $"run 'storage mirror disable {volume.Name}'";
+        if (volume.Mirror.IsSome && !await PoolMirrors.TryAskToLeaveAsync(call.Store, volume, call.Cancellation))
+        {
+            throw CsiErrors.Precondition($"volume {volume.Name} is mirrored: {advice} first");
+        }
+
+        for (long began = call.Store.Time.GetTimestamp(); volume.Mirror.IsSome; )
+        {
+            if (call.Store.Time.GetElapsedTime(began) > s_untilMirrorEnds)
+            {
+                throw CsiErrors.Of(
+                    StatusCode.Unavailable,
+                    $"the mirror of volume {volume.Name} has not ended yet; repeat this call, and if it lasts, {advice}"
+                );
+            }
+
+            await Task.Delay(s_poll, call.Store.Time, call.Cancellation);
+            volume = await call.FindAsync(new VolumeId(volume.Uuid))
+                ?? throw CsiErrors.Of(StatusCode.Aborted, $"somebody else removes {volume.Name}; repeat this call");
+        }
+
+        return volume;
     }
 
     // Snapshots may keep a volume for years, and others need what it was promised. The guarantee is lifted even if the
@@ -128,7 +154,9 @@ internal sealed class VolumeDeleter(ControllerCall call)
     {
         if (await call.FindAsync(id) is not { } volume)
         {
+            List<VolumePlace> left = await MissingVolume.ConfirmAsync(call, id);
             await RemoveLeftNameAsync(id);
+            await new DriverVolumes(call.Store).ForgetAsync(left, call.Cancellation);
             return;
         }
 
@@ -143,6 +171,8 @@ internal sealed class VolumeDeleter(ControllerCall call)
             {
                 return;
             }
+
+            volume = await LeaveMirrorAsync(volume);
 
             // Clones that were cut off and never asked for again have left these.
             foreach (VolumeSnapshot helper in volume.Snapshots.Visible.Where(one => StoredNames.IsHelper(one.Name)))
@@ -192,6 +222,11 @@ internal sealed class VolumeDeleter(ControllerCall call)
         try
         {
             await call.Services.Volumes.RemoveAsync(request, call.Caller, call.Cancellation);
+            if (volume.Place != VolumeUuid.OriginOf(volume.Uuid))
+            {
+                await CollectAsync(new VolumeId(volume.Uuid)); // the traces of its moves
+            }
+
             return true;
         }
         catch (ServiceException e) when (e.Code == ErrorCode.HasSnapshots)

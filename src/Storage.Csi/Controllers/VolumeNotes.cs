@@ -1,5 +1,6 @@
 using System.Globalization;
 using Storage.Block;
+using Storage.Volumes;
 
 namespace Storage.Csi.Controllers;
 
@@ -7,7 +8,7 @@ namespace Storage.Csi.Controllers;
 internal sealed class VolumeNotes(Dictionary<string, string> notes)
 {
     /// <summary>The name of the driver that has created or used the volume.</summary>
-    public const string Driver = "csi.driver";
+    public const string Driver = DriverVolumes.Note;
 
     /// <summary>A hash of what CreateVolume has asked for, apart from the size; only if the driver has created it.
     /// </summary>

@@ -87,7 +87,8 @@ internal sealed class VolumeOrder
                     + $"{ClassParameters.OfKubernetes}provisioner-secret-name and -namespace"
             );
 
-    private string? FileSystem =>
+    /// <summary>The file system that is asked for; null for a raw device, and for the node's choice.</summary>
+    public string? FileSystem =>
         Uses.FirstOrDefault(use => !use.IsBlock) is { } mounted ? mounted.FileSystem ?? Class.FileSystem : null;
 
     private string? KeepSeconds => _keep?.TotalSeconds.ToString("0", CultureInfo.InvariantCulture);
@@ -99,14 +100,14 @@ internal sealed class VolumeOrder
         );
 
     /// <summary>The notes that the volume has from its first moment.</summary>
-    public Dictionary<string, string> NotesFor(long size)
+    public Dictionary<string, string> NotesFor(long size, string? fileSystem)
     {
         (string Key, string? Value)[] notes =
         [
             (VolumeNotes.Driver, _options.DriverName),
             (VolumeNotes.Request, Fingerprint),
             (VolumeNotes.Unfinished, HasSource || !Mutable.IsEmpty ? $"{size}" : null),
-            (VolumeNotes.FileSystem, FileSystem),
+            (VolumeNotes.FileSystem, fileSystem),
             (VolumeNotes.Keep, KeepSeconds),
             (VolumeNotes.SourceSnapshot, SourceSnapshot?.ToString()),
             (VolumeNotes.SourceVolume, SourceVolume?.ToString()),

@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
@@ -21,6 +22,25 @@ public sealed class VolumeKeyService(ServiceContext context)
         VolumeName name = await RequireAsync(request.Volume, Access.Read, caller, cancellation);
         return await context.Passphrases.InTurnAsync(caller, async () =>
             new ListKeySlotsReply { Slots = { (await ReadAsync(name, caller, cancellation)).Header.Slots } }
+        );
+    }
+
+    /// <summary>Whether a passphrase opens a volume or snapshot. The caller needs to read its namespace.</summary>
+    /// <exception cref="VolumeException">There is no such volume, or it is not encrypted.</exception>
+    public async Task<bool> OpensAsync(
+        string volume,
+        ByteString passphrase,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName name = await RequireAsync(volume, Access.Read, caller, cancellation);
+        return await context.Passphrases.OpenAsync(
+            () => ReadAsync(name, caller, cancellation),
+            passphrase,
+            (slots, known) => slots.Find(known) is not null,
+            caller,
+            cancellation
         );
     }
 

@@ -154,7 +154,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
 
             _record.Schedule.Group = subject.ToString();
         }
-        else if (await FindVolumeAsync(cancellation) is { IsInTrash: false } found)
+        else if (await FindVolumeAsync(cancellation) is { } found && !_record.IsPaused)
         {
             (volume, subject) = (found.Info, found.Info.Name);
         }
@@ -212,7 +212,9 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             throw new ServiceException(ErrorCode.Conflict, "the volume has no name at the moment");
         }
 
-        _record.IsPaused = found?.IsInTrash ?? Context.Client.Map!.TrashedPools.Any(one => one.Id == place.PoolId);
+        _record.IsPaused = found is null
+            ? Context.Client.Map!.TrashedPools.Any(one => one.Id == place.PoolId)
+            : found.IsInTrash || DriverVolumes.IsDeleted(found.Info);
         if (found is { Info: var info })
         {
             _record.Volume = VolumeReferences.Of(info);

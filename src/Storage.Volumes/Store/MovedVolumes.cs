@@ -76,6 +76,7 @@ public sealed class MovedVolumes(VolumeStore store)
             return;
         }
 
+        await new DriverVolumes(store).LeaveTraceAsync(left, place, cancellation);
         await store.Groups.ReplaceMemberAsync(left.Place, place, cancellation);
         while (
             left.MovedFrom is { } first

@@ -13,6 +13,8 @@ namespace Storage.Csi.Tests.Controllers;
 /// <summary>The driver's volumes with guarantees, tiers, targets and mirrors.</summary>
 public sealed class OtherFeatureTests
 {
+    private static readonly MirrorPlan s_plan = new(Guid.Empty, TimeSpan.FromMinutes(5), TimeSpan.FromMinutes(10));
+
     private readonly VolumeWorld _world = new();
     private readonly TestController _csi;
 
@@ -107,11 +109,7 @@ public sealed class OtherFeatureTests
     public void TheMirrorOfAPoolTakesNoSnapshotForAGroup() =>
         _world.Run(async () =>
         {
-            VolumeStore store = _world.Store;
-            var site = new MirrorSite(Guid.Empty, 3, store.Client, store.Authority, store.Time, store.Random, _ =>
-                throw new InvalidOperationException("this site has no peer")
-            );
-            var plan = new MirrorPlan(Guid.Empty, TimeSpan.FromMinutes(5), TimeSpan.FromMinutes(10));
+            (MirrorSite site, MirrorPlan plan) = (Site, s_plan);
             (string a, string b) = (await _csi.CreateAsync("a"), await _csi.CreateAsync("b"));
             string snapshot = await _csi.SnapshotAsync("s", a);
             V1.VolumeGroupSnapshot group = await _csi.SnapshotGroupAsync("g", a, b);
@@ -123,6 +121,100 @@ public sealed class OtherFeatureTests
             await _csi.DeleteAsync(snapshot);
             await _csi.DeleteAsync(group);
         });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void TheMirrorOfAPoolLetsGoOfAVolumeThatIsDeleted(bool hasSnapshot) =>
+        _world.Run(async () =>
+        {
+            string a = await _csi.CreateAsync("a");
+            await _csi.CreateAsync("b");
+            string? snapshot = hasSnapshot ? await _csi.SnapshotAsync("s", a) : null;
+            await MirrorPoolAsync();
+            Task deletion = _csi.DeleteAsync(a);
+            await Task.Delay(TimeSpan.FromSeconds(30), _world.Store.Time);
+            await MirrorPoolAsync();
+            await MirrorPoolAsync(); // does not take it again
+            await deletion;
+
+            await Task.Delay(TimeSpan.FromMinutes(hasSnapshot ? 16 : 0), _world.Store.Time);
+            Assert.Equal(["pool/b"], await MirrorPoolAsync());
+            await (snapshot is null ? Task.CompletedTask : _csi.DeleteAsync(snapshot));
+            Assert.Equal(["b"], await _csi.DirectoryAsync());
+        });
+
+    [Fact]
+    public void AVolumeWhoseDeletionWasGivenUpIsMirroredAgain() =>
+        _world.Run(async () =>
+        {
+            string a = await _csi.CreateAsync("a");
+            await MirrorPoolAsync();
+            await FailsAsync(StatusCode.Unavailable, _csi.DeleteAsync(a));
+            Assert.Empty(await MirrorPoolAsync());
+            await Task.Delay(TimeSpan.FromMinutes(15), _world.Store.Time);
+            Assert.Equal(["pool/a"], await MirrorPoolAsync());
+        });
+
+    [Fact]
+    public void OnlyAnOperatorEndsAMirrorWithAPlanOfItsOwn() =>
+        _world.Run(async () =>
+        {
+            string a = await _csi.CreateAsync("a");
+            await MirrorPoolAsync();
+            await new MirrorAdmin(Site, default).EnableAsync("pool/a", false, s_plan with { Every = s_plan.Promise });
+            await FailsAsync(StatusCode.Unavailable, _csi.DeleteAsync(a));
+            Assert.Equal(["pool/a"], await MirrorPoolAsync());
+            Assert.Contains("mirror disable", await FailsAsync(StatusCode.FailedPrecondition, _csi.DeleteAsync(a)));
+        });
+
+    [Theory]
+    [InlineData("volumes rw pool=pool", null)]
+    [InlineData("volumes rw pool=pool namespace=acme", "acme")]
+    public void AVolumeThatWasMovedOutOfReachIsNotReportedAsDeleted(string rights, string? inside)
+    {
+        var world = new TenantWorld();
+        Allow(rights);
+        var csi = new TestController(world.NewStore("driver"), options => options with { Namespace = inside });
+        world.Run(async () =>
+        {
+            await Task.Delay(TimeSpan.FromSeconds(1), world.Admin.Time);
+            string volume = await csi.CreateAsync("a");
+            VolumeName old = new("pool", inside is null ? "a" : $"{inside}/a");
+            await world.Admin.Mover.MoveAsync(old, new("fast", "a"));
+            await FailsAsync(StatusCode.PermissionDenied, csi.DeleteAsync(volume));
+            await world.Admin.RemoveAsync(old);
+            await Task.Delay(TimeSpan.FromSeconds(1), world.Admin.Time);
+            Assert.Contains("pool fast", await FailsAsync(StatusCode.PermissionDenied, csi.DeleteAsync(volume)));
+            await FailsAsync(StatusCode.PermissionDenied, csi.UnpublishAsync(volume, "node/n"));
+
+            Allow(rights, "volumes rw pool=fast");
+            await Task.Delay(TimeSpan.FromSeconds(1), world.Admin.Time);
+            await csi.DeleteAsync(volume);
+            await csi.DeleteAsync(volume);
+            Assert.Empty(await world.Admin.ListAsync("fast"));
+            Assert.DoesNotContain(await new TestController(world.Admin).DirectoryAsync(), key => key.Contains(".left"));
+        });
+
+        void Allow(params string[] all)
+        {
+            Cluster.ClusterSecurity before = world.Cluster.Monitor.Map.Security;
+            var driver = new Cluster.Entity("driver", Cluster.Capabilities.Parse(string.Join(", ", all)), ["key"]);
+            world.Cluster.Monitor.ChangeNow(increment => increment.Security = before.With(driver).ChangesSince(before));
+        }
+    }
+
+    private MirrorSite Site =>
+        new(Guid.Empty, 3, _world.Store.Client, _world.Store.Authority, _world.Store.Time, _world.Store.Random, _ =>
+            throw new InvalidOperationException("this site has no peer")
+        );
+
+    // Does what the monitors do every 30 seconds, and lists the mirrors.
+    private async Task<string[]> MirrorPoolAsync()
+    {
+        await PoolMirrors.EnableAsync(Site, "pool", s_plan, default);
+        return [.. (await Site.Mirrors.ListAsync(default)).Keys];
+    }
 
     private async Task ExportAsync(string volume) =>
         await _csi.Services.Targets.AddAsync(
