@@ -13,4 +13,7 @@ public sealed record GatewayPortals(string Iscsi = "", string Nvme = "", string 
 
     /// <summary>The name under which the gateway stands in the headers of the volumes that it has open.</summary>
     public string OpenerName { get; init; } = "";
+
+    /// <summary>Some volumes whose locks keep going round between it and other gateways; empty for none.</summary>
+    public string Contended { get; init; } = "";
 }

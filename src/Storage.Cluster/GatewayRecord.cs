@@ -19,7 +19,8 @@ public enum GatewayState
 /// An NBD or S3 gateway as the cluster map knows it. Records are stored among the map's settings, which older releases
 /// keep without reading them:
 /// <code>
-/// gateway/NAME = STATE SINCE INSTANCE OWNER HOST ADDRESS BUILD [PORTAL-ID ISCSI NVME NVME-DISCOVERY PROBLEM OPENER]
+/// gateway/NAME = STATE SINCE INSTANCE OWNER HOST ADDRESS BUILD
+///                [PORTAL-ID ISCSI NVME NVME-DISCOVERY PROBLEM OPENER [CONTENDED]]
 /// </code>
 /// The fields are percent-encoded and separated by one space. A reader ignores further fields.
 /// </summary>
@@ -141,16 +142,21 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
                         ' ',
                         ((string[])[iscsi, nvme, discovery, problem, Portals.OpenerName]).Select(Uri.EscapeDataString)
                     )
+                    + (Portals.Contended.Length > 0 ? $" {Uri.EscapeDataString(Portals.Contended)}" : "")
                 : ""
         );
 
     private GatewayRecord WithPortals(string[] fields) =>
-        fields is [var id, var iscsi, var nvme, var discovery, var problem, var opener, ..]
+        fields is [var id, var iscsi, var nvme, var discovery, var problem, var opener, .. var later]
         && byte.TryParse(id, CultureInfo.InvariantCulture, out byte portalId)
             ? this with
             {
                 PortalId = portalId,
-                Portals = new(iscsi, nvme, discovery, problem) { OpenerName = opener },
+                Portals = new(iscsi, nvme, discovery, problem)
+                {
+                    OpenerName = opener,
+                    Contended = later.FirstOrDefault(""),
+                },
             }
             : this;
 

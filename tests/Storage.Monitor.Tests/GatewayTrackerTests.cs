@@ -233,7 +233,9 @@ public sealed class GatewayTrackerTests
     public void DamagedReportsAreRefusedOrHarmless()
     {
         var writer = new WireWriter();
-        (s_nbd with { Portals = new("10.0.0.1:3260", "[::1]:4420", "", "no room") }).Encode(writer);
+        (s_nbd with { Portals = new("10.0.0.1:3260", "[::1]:4420", "", "no room") { Contended = "p/a" } }).Encode(
+            writer
+        );
         var random = new Random(5);
         int taken = 0;
         for (int round = 0; round < 3000; round++)

@@ -34,6 +34,7 @@ public sealed class HealthTests
             { "NETWORK_INSECURE", "nbd on a serves plain text" },
             { "GATEWAY_DOWN", "s3.a:80 on a (10.0.0.1:80) is down since" },
             { "PORTAL_UNAVAILABLE", "nbd.a:10809: port 3260 is taken" },
+            { "PATHS_CONTENDED", "nbd.a:10809 keeps handing over the lock of p/vm1, p/vm2" },
             { "FAST_DEVICE_DOWN", "(NVMe 7) on host1 holds the journals and databases of osd.1, osd.2" },
             { "PG_SHARED_DEVICE", "pool 'p' has fewer devices than copies for 4 pgs" },
             { "PG_PLACEMENT", "pool 'p' has 4 pgs with too many copies on one host" },
@@ -392,9 +393,15 @@ public sealed class HealthTests
                 }
 
                 break;
-            case "PORTAL_UNAVAILABLE":
+            case "PORTAL_UNAVAILABLE" or "PATHS_CONTENDED":
                 _core.Leader.Gateways.Handle(
-                    new("nbd.a:10809", "a", "10.0.0.1:10809", "") { Portals = new(Problem: "port 3260 is taken") },
+                    new("nbd.a:10809", "a", "10.0.0.1:10809", "")
+                    {
+                        Portals =
+                            code == "PATHS_CONTENDED"
+                                ? new() { Contended = "p/vm1, p/vm2" }
+                                : new(Problem: "port 3260 is taken"),
+                    },
                     1,
                     Principal.Anybody,
                     _core.Now

@@ -576,6 +576,17 @@ public static class HealthCodes
             """
         );
 
+    public static HealthCode PathsContended { get; } =
+        Warning(
+            "PATHS_CONTENDED",
+            Gateways,
+            "Hosts have used a disk through several gateways at once for half a minute, which makes it slow.",
+            """
+            `storage target show VOLUME` lists the hosts' paths. Repair broken ones, so that all hosts reach one
+            gateway, and let each host use only the [optimized path](../use/attach.md#paths-and-failover).
+            """
+        );
+
     public static HealthCode JobFailed { get; } =
         Warning(
             "JOB_FAILED",

@@ -86,7 +86,11 @@ internal sealed class PortalKeeper : IDisposable
     private void Poll()
     {
         _timer = Loop.Schedule(s_poll, static keeper => ((PortalKeeper)keeper!).Poll(), this);
-        bool mayTryAgain = _own?.Portals is { Problem.Length: > 0 } && Loop.Now >= _nextTry;
+        string contended = _targets.Contended.Summary;
+        bool mayTryAgain =
+            _own?.Portals is { } told
+            && (told.Problem.Length > 0 || told.Contended != contended)
+            && Loop.Now >= _nextTry;
         if (_session.Inner.Map is not { } map || (ReferenceEquals(map.Configuration, _settingsSeen) && !mayTryAgain))
         {
             return;
@@ -110,7 +114,7 @@ internal sealed class PortalKeeper : IDisposable
             return;
         }
 
-        GatewayPortals served = _servers!.Listen() with { OpenerName = _openerName };
+        GatewayPortals served = _servers!.Listen() with { OpenerName = _openerName, Contended = contended };
         if (served != _own.Portals)
         {
             _own = _own with { Portals = served };

@@ -15,11 +15,21 @@ internal sealed class ExportedVolume
     private readonly VolumeGateway _registry;
     private readonly PathCounters _counters;
     private readonly List<TargetSession> _sessions = [];
+    private readonly HandOverWatch _handOvers;
+    private readonly ContendedVolumes _contended;
+    private string? _contendedAs;
     private long _headerRead;
 
-    public ExportedVolume(OpenVolume open, VolumeGateway registry, IPortals portals, PathCounters counters)
+    public ExportedVolume(
+        OpenVolume open,
+        VolumeGateway registry,
+        IPortals portals,
+        PathCounters counters,
+        ContendedVolumes contended
+    )
     {
-        (_open, _registry, _counters) = (open, registry, counters);
+        (_open, _registry, _counters, _contended) = (open, registry, counters, contended);
+        _handOvers = new HandOverWatch(registry.Time);
         _headerRead = registry.Time.GetTimestamp();
         open.Limits?.CancelsOnlyWaiting = true; // a gateway's other clients cancel nothing
         Queue = new RequestQueue(open.Volume, registry);
@@ -27,6 +37,7 @@ internal sealed class ExportedVolume
         Path = new OptimizedPath(open.Volume, registry, Queue.Lease, portals);
         Queue.LockChanged += OnLockChanged;
         Queue.Lease?.Taken += counters.CountLock;
+        Queue.Lease?.Taken += _ => _handOvers.OnTaken();
     }
 
     /// <summary>Its last session has ended.</summary>
@@ -41,6 +52,9 @@ internal sealed class ExportedVolume
     public VolumeFailures Failures => _open.Volume.Failures;
 
     public IReadOnlyList<TargetSession> Sessions => _sessions;
+
+    /// <summary>Its lock goes round without end.</summary>
+    public bool IsContended => _contendedAs is not null;
 
     /// <summary>Adds a session. It must not be served before the result is Ok: a write that an NBD client has left in
     /// the cache would be lost silently in a failover, after a host has read it.</summary>
@@ -59,6 +73,7 @@ internal sealed class ExportedVolume
             _open.Layers.ResumeCaches();
             Queue.Dispose();
             Path.Withdraw();
+            ShowContended(false);
             Closed?.Invoke();
         }
     }
@@ -81,6 +96,7 @@ internal sealed class ExportedVolume
         }
 
         FollowPath();
+        FollowHandOvers();
         _registry.Peers.Watch(_open.Volume.Info);
         if (_registry.Time.GetElapsedTime(_headerRead) >= s_refresh)
         {
@@ -110,6 +126,35 @@ internal sealed class ExportedVolume
         if (Path.Learn())
         {
             TellOfPaths(havePortalsChanged: false);
+        }
+    }
+
+    private void FollowHandOvers()
+    {
+        if (!_handOvers.TryEndRound())
+        {
+            return;
+        }
+
+        if (_handOvers.Rounds > 0)
+        {
+            Path.Gather(_sessions.FindAll(session => session.IsBusy), mayMove: _handOvers.Rounds > 1);
+        }
+
+        _sessions.ForEach(static session => session.IsBusy = false);
+        ShowContended(_handOvers.IsLasting);
+    }
+
+    private void ShowContended(bool isContended)
+    {
+        if (isContended && _contendedAs is null)
+        {
+            _contended.Add(_contendedAs = _open.Volume.Info.Name.ToString());
+        }
+        else if (!isContended && _contendedAs is not null)
+        {
+            _contended.Remove(_contendedAs);
+            _contendedAs = null;
         }
     }
 

@@ -6,7 +6,8 @@ namespace Storage.Gateway;
 /// <summary>
 /// Decides which portal of an exported volume is optimized. The path follows the lock, but only once the lock has
 /// stayed with one gateway for a while. While hosts pull the lock back and forth, all of them are thus told the same
-/// portal and gather there; if the path followed each hand-over, they would chase each other.
+/// portal and gather there; if the path followed each hand-over, they would chase each other. A host that has
+/// lost its path to that portal cannot follow, so the path then moves to a portal that all busy hosts reach.
 /// </summary>
 internal sealed class OptimizedPath
 {
@@ -65,12 +66,34 @@ internal sealed class OptimizedPath
         }
     }
 
+    /// <summary>Called every few seconds while the lock goes round.</summary>
+    /// <param name="busy">The sessions that have had requests since the last call.</param>
+    /// <param name="mayMove">The other gateways have had the time to tell of their busy hosts.</param>
+    public void Gather(IReadOnlyList<TargetSession> busy, bool mayMove)
+    {
+        if (_announced is not null && busy.Count > 0 && _work.IsCompleted)
+        {
+            _work = TryAsync(() => GatherAsync(_announced, busy, mayMove));
+        }
+    }
+
     /// <summary>No host is connected here any more, so none should be sent here.</summary>
     public void Withdraw()
     {
         if (_announced is { IsOwn: true })
         {
             _work = TryAsync(_announced.WithdrawAsync);
+        }
+    }
+
+    private async ValueTask GatherAsync(AnnouncedPath announced, IReadOnlyList<TargetSession> busy, bool mayMove)
+    {
+        List<VolumeOpener> common = await announced.ShareBusyHostsAsync([.. busy.Select(session => session.HostName)]);
+        IReadOnlyList<TargetPortal> portals = _portals.All(busy[0].Target.Protocol);
+        common.RemoveAll(opener => !portals.Any(portal => portal.IsUp && portal.OpenerName == opener.Gateway));
+        if (mayMove && common is [var best, ..] && !common.Exists(opener => opener.Gateway == announced.Gateway))
+        {
+            await announced.AnnounceAsync(best.LockOwner);
         }
     }
 

@@ -39,7 +39,13 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
     }
 
     private TargetGateway(GatewayCore core, ITargetDirectory directory, TargetGateway first) =>
-        (_core, Directory, Portals, _loops) = (core, directory, first.Portals, first._loops);
+        (_core, Directory, Portals, _loops, Contended) = (
+            core,
+            directory,
+            first.Portals,
+            first._loops,
+            first.Contended
+        );
 
     /// <inheritdoc/>
     public GatewayLoop? Loop => _core.Loop;
@@ -52,6 +58,9 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
 
     /// <inheritdoc/>
     public IPortals Portals { get; }
+
+    /// <summary>The volumes of all loops whose locks go round without end.</summary>
+    public ContendedVolumes Contended { get; } = new();
 
     private TimeProvider Time => _core.Store.Time;
 
@@ -114,6 +123,8 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
         page.Gauge("storage_target_sessions", "iSCSI sessions and NVMe controllers that have a volume open")
             .Add(open.Count(protocol => protocol == TargetProtocol.Iscsi), ("protocol", "iscsi"))
             .Add(open.Count(protocol => protocol == TargetProtocol.Nvme), ("protocol", "nvme"));
+        page.Gauge("storage_target_contended_volumes", "Volumes whose locks have gone round for half a minute")
+            .Add(_exports.Count(export => export.IsContended));
         _counters.Write(page);
     }
 
@@ -205,7 +216,7 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
 
     private ExportedVolume Export(OpenVolume open)
     {
-        var export = new ExportedVolume(open, _core.Registry, Portals, _counters);
+        var export = new ExportedVolume(open, _core.Registry, Portals, _counters, Contended);
         export.Closed += () => _exports.Remove(export);
         _exports.Add(export);
         if (_timer is null)

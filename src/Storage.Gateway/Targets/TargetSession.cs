@@ -97,6 +97,12 @@ public sealed class TargetSession : IDisposable
     /// <summary>The session below, which knows nothing of paths and reservations.</summary>
     internal VolumeSession Volume { get; }
 
+    /// <summary>The host's name, as the target has it.</summary>
+    internal string HostName => _host.Name;
+
+    /// <summary>Is set by each request that needs the lock.</summary>
+    internal bool IsBusy { get; set; }
+
     /// <summary>The volume's header does not list the host yet, so the host may only read.</summary>
     public bool IsUnlisted { get; internal set; }
 
@@ -230,8 +236,11 @@ public sealed class TargetSession : IDisposable
         }
     }
 
-    private TargetRequest Prepare(TargetRequestKind kind, long offset, long length) =>
-        _export.Queue.Rent().Prepare(this, kind, offset, length);
+    private TargetRequest Prepare(TargetRequestKind kind, long offset, long length)
+    {
+        IsBusy = true;
+        return _export.Queue.Rent().Prepare(this, kind, offset, length);
+    }
 
     private void EndWaiting(TargetStatus status)
     {

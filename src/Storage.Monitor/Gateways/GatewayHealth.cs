@@ -46,6 +46,21 @@ internal static class GatewayHealth
                 + "start the gateway with another address or 'off' for --iscsi-listen, --nvme-listen or "
                 + "--nvme-discovery-listen (on a node: NBD_OPTIONS in /etc/storage/storage.conf)"
         );
+
+        string[] contended =
+        [
+            .. from gateway in all
+            where gateway is { State: GatewayState.Up, Portals.Contended.Length: > 0 }
+            select $"{gateway.Name} keeps handing over the lock of {gateway.Portals!.Contended}",
+        ];
+        HealthReport.Add(
+            findings,
+            HealthCodes.PathsContended,
+            $"locks of shared disks keep going round at {HealthReport.Plural(contended.Length, "gateway")}",
+            contended,
+            "repair the hosts' broken paths ('storage target show VOLUME' lists their sessions), and set each host to "
+                + "use only the optimized path (ALUA or ANA)"
+        );
     }
 
     /// <summary>Why a gateway does not serve one of its portals; empty if it serves all.</summary>

@@ -16,6 +16,8 @@ public sealed class AnnouncedPath(Volume volume, VolumeGateway gateway)
 {
     internal const string Attribute = "path";
 
+    private const int MostTries = 4;
+
     /// <summary>Whether the header, as it was last read, names this gateway.</summary>
     public bool IsOwn => volume.Info.PathOwner == Owner;
 
@@ -35,12 +37,15 @@ public sealed class AnnouncedPath(Volume volume, VolumeGateway gateway)
     /// <summary>Names this gateway, reads the header again, and tells the other gateways.</summary>
     /// <exception cref="ObjectOperationException">The cluster refuses, or this gateway is fenced.</exception>
     /// <exception cref="VolumeException">The volume is lost.</exception>
-    public async ValueTask AnnounceAsync()
+    public ValueTask AnnounceAsync() => AnnounceAsync(Owner);
+
+    /// <summary>The same for another gateway, by the <see cref="VolumeOpener.LockOwner"/> of its entry.</summary>
+    public async ValueTask AnnounceAsync(ulong owner)
     {
         await ChangeAsync(
             new ObjectOperation()
                 .Add(OperationCode.AssertExists)
-                .AddAttribute(OperationCode.SetAttribute, Attribute, HeaderNumber.Encode(Owner))
+                .AddAttribute(OperationCode.SetAttribute, Attribute, HeaderNumber.Encode(owner))
         );
         await gateway.Store.RefreshAsync(volume);
         gateway.Peers.TellOfChange(volume.Info);
@@ -59,7 +64,36 @@ public sealed class AnnouncedPath(Volume volume, VolumeGateway gateway)
         gateway.Peers.TellOfChange(volume.Info);
     }
 
-    private async ValueTask ChangeAsync(ObjectOperation operation)
+    /// <summary>Tells the other gateways which hosts are busy here, and learns theirs.</summary>
+    /// <param name="hosts">The hosts' names, as their targets have them.</param>
+    /// <returns>The gateways that all busy hosts can use, the best first.</returns>
+    /// <exception cref="ObjectOperationException">The cluster refuses, or this gateway is fenced.</exception>
+    /// <exception cref="VolumeException">The volume is lost.</exception>
+    public async ValueTask<List<VolumeOpener>> ShareBusyHostsAsync(IReadOnlyCollection<string> hosts)
+    {
+        for (int tries = 1; ; tries++)
+        {
+            await gateway.Store.RefreshAsync(volume);
+            VolumeInfo header = volume.Info;
+            long now = gateway.Time.GetUtcNow().ToUnixTimeMilliseconds();
+            SortedDictionary<ulong, long> busy = BusyHosts.Merge(header.PackedBusyHosts, hosts, now);
+            ObjectOperation note = new ObjectOperation()
+                .Add(OperationCode.AssertExists)
+                .AddAttribute(OperationCode.CompareAttribute, BusyHosts.Attribute, header.PackedBusyHosts ?? [])
+                .AddAttribute(OperationCode.SetAttribute, BusyHosts.Attribute, BusyHosts.Encode(busy));
+            if (await ChangeAsync(note) || tries == MostTries)
+            {
+                return BusyHosts.FindCommon(header.Openers.All.Where(MayBeNamed), busy.Keys);
+            }
+        }
+
+        bool MayBeNamed(VolumeOpener opener) =>
+            opener is { Snapshot: 0, LockOwner: not 0 }
+            && gateway.Client.Map?.Blocklist.ContainsKey(opener.LockOwner) != true;
+    }
+
+    // False if a guard has failed.
+    private async ValueTask<bool> ChangeAsync(ObjectOperation operation)
     {
         using OperationResult result = await gateway.Client.ExecuteAsync(
             volume.Info.PoolId,
@@ -71,5 +105,7 @@ public sealed class AnnouncedPath(Volume volume, VolumeGateway gateway)
         {
             result.ThrowIfFailed($"name the optimized path of volume {volume.Info.Name}");
         }
+
+        return result.IsOk;
     }
 }

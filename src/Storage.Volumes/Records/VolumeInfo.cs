@@ -89,6 +89,9 @@ public sealed record VolumeInfo(
     /// <summary>The lock owner that its <see cref="AnnouncedPath"/> names; 0 for none.</summary>
     internal ulong PathOwner { get; init; }
 
+    /// <summary>The attribute of <see cref="BusyHosts"/>; null if it has none.</summary>
+    internal byte[]? PackedBusyHosts { get; init; }
+
     /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
     internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;
 

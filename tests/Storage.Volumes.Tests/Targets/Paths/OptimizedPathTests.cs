@@ -1,4 +1,5 @@
 using Storage.Gateway;
+using Storage.Volumes;
 using Xunit;
 using static Storage.Targets.Tests.Paths.Blocks;
 
@@ -83,6 +84,57 @@ public sealed class OptimizedPathTests
             }
         });
 
+    // Each text names a host's gateways. The first host loses its path to A, which is optimized. Hosts spread their
+    // requests over all paths that are not optimized, as dm-multipath does, or use only the first, as NVMe does.
+    [Theory]
+    [InlineData("ABC", "ABC", "", true, "B")]
+    [InlineData("ABC", "AC", "", false, "C")]
+    [InlineData("ABC", "AC", "AB", false, "C")] // the third host is idle
+    [InlineData("ABC", "ABC", "AC", true, "C")]
+    public void When_a_host_loses_the_optimized_path_all_busy_hosts_gather_at_a_gateway_that_they_reach(
+        string first,
+        string second,
+        string idle,
+        bool spreads,
+        string expected
+    )
+    {
+        var world = new TargetWorld(gateways: 3);
+        world.Run(async () =>
+        {
+            List<TargetSession>[] hosts = await BreakFirstPathAsync(world, first, second, idle);
+            Task load = LoadAsync(world, hosts[..2], spreads, seconds: 8, pause: 0.02);
+            await world.WaitAsync(6.5);
+            int taken = LocksTaken();
+            await load;
+            Assert.Equal(taken, LocksTaken());
+            Assert.All(hosts.SelectMany(paths => paths), path =>
+                Assert.Equal(expected[0] - 'A' + 1, path.OptimizedPortal)
+            );
+        });
+
+        int LocksTaken() => world.Gateways.Sum(gateway => gateway.Metric("storage_target_locks_taken_total"));
+    }
+
+    [Fact]
+    [Trait("Length", "long")]
+    public void Hosts_that_reach_no_gateway_together_are_reported_for_as_long_as_both_are_busy() =>
+        _world.Run(async () =>
+        {
+            List<TargetSession>[] hosts = await BreakFirstPathAsync(_world, "AB", "A");
+            Task load = LoadAsync(_world, hosts, spreads: true, seconds: 34, pause: 0.1);
+            await _world.WaitAsync(25);
+            Assert.Equal("", _world.A.Targets.Contended.Summary);
+            await load;
+            Assert.All(_world.Gateways, gateway => Assert.Equal("pool/disk", gateway.Targets.Contended.Summary));
+            Assert.Equal(1, _world.A.Metric("storage_target_contended_volumes"));
+
+            hosts[0][0].Dispose();
+            Assert.Equal("", _world.B.Targets.Contended.Summary);
+            await LoadAsync(_world, hosts[1..], spreads: true, seconds: 7, pause: 0.1);
+            Assert.Equal("", _world.A.Targets.Contended.Summary);
+        });
+
     [Fact]
     public void Disks_without_an_owner_are_spread_over_the_portals_and_cost_next_to_nothing_to_watch() =>
         _world.Run(async () =>
@@ -104,4 +156,55 @@ public sealed class OptimizedPathTests
             // Its own signs of life and its looks at the other gateway's are four a second.
             Assert.InRange(_world.OperationsOf(_world.B) - before, 0, 50);
         });
+
+    private static async Task<List<TargetSession>[]> BreakFirstPathAsync(TargetWorld world, params string[] gateways)
+    {
+        TargetHost[] names = [.. Hosts, new("iqn.2026-01.test:three")];
+        Target target = await world.AddTargetAsync("disk", TargetProtocol.Iscsi, names);
+        List<TargetSession>[] hosts = [.. gateways.Select(_ => new List<TargetSession>())];
+        for (int host = 0; host < hosts.Length; host++)
+        {
+            foreach (char gateway in gateways[host])
+            {
+                hosts[host].Add(await world.Gateways[gateway - 'A'].OpenAsync(target, host));
+            }
+        }
+
+        TargetSession broken = hosts[0][0];
+        await broken.FillAsync(0, 1);
+        await world.WaitAsync(1);
+        Assert.Equal(1, hosts[1][0].OptimizedPortal);
+        broken.WasCutOff = true;
+        broken.HangUp();
+        broken.Dispose();
+        hosts[0].Remove(broken);
+        return hosts;
+    }
+
+    private static Task LoadAsync(
+        TargetWorld world,
+        List<TargetSession>[] hosts,
+        bool spreads,
+        double seconds,
+        double pause
+    )
+    {
+        TimeSpan end = world.Now + TimeSpan.FromSeconds(seconds);
+        return Task.WhenAll(hosts.Select(UseAsync));
+
+        async Task UseAsync(List<TargetSession> paths)
+        {
+            while (world.Now < end)
+            {
+                ushort told = paths[0].OptimizedPortal;
+                List<TargetSession> optimized = paths.FindAll(path => path.Nexus.Port == told);
+                List<TargetSession> used =
+                    optimized.Count > 0 ? optimized
+                    : spreads ? paths
+                    : paths[..1];
+                await Task.WhenAll(used.Select(path => path.ValueAtAsync(0)));
+                await world.WaitAsync(pause);
+            }
+        }
+    }
 }
