@@ -148,5 +148,7 @@ internal sealed class MapMaker(
     private IEnumerable<IMapDriver> Candidates(MapRecord wanted) =>
         (wanted.Transports?.Distinct().SelectMany(via => drivers.Where(driver => driver.Transport == via)) ?? drivers)
             .Where(driver => Allows(wanted, driver.Transport))
-            .OrderBy(driver => wanted.PrefersGrowth && driver.WhyNotUsable(false) is null && !driver.CanGrow);
+            // FUSE stays the last resort, since its disks fail when their servers' container ends.
+            .OrderBy(driver => wanted.PrefersGrowth && driver.Transport == MapTransport.Fuse)
+            .ThenBy(driver => wanted.PrefersGrowth && driver.WhyNotUsable(false) is null && !driver.CanGrow);
 }

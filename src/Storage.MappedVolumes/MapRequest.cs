@@ -28,7 +28,8 @@ public sealed record MapRequest(string ClusterFolder, string Volume)
     /// <summary>The transports that may be used, in the order in which they are tried; null for all.</summary>
     public IReadOnlyList<MapTransport>? Transports { get; init; }
 
-    /// <summary>A transport whose devices cannot grow while they are in use is tried last.</summary>
+    /// <summary>A transport whose devices cannot grow while they are in use is tried after those that can, but
+    /// before FUSE.</summary>
     public bool PrefersGrowth { get; init; }
 
     /// <summary>The device refuses writes. A snapshot's device always does.</summary>

@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using Storage.MappedVolumes.Servers;
+using Storage.MappedVolumes.Transports;
 
 namespace Storage.MappedVolumes;
 
@@ -24,7 +25,7 @@ public sealed class MapSupervisor
 
     /// <summary>Starts a server for each map that lacks one, until it is told to end. Then it ends the servers of ublk
     /// and NBD, whose devices wait for the next supervisor. A FUSE device would fail, so its server is left running.
-    /// </summary>
+    /// If the host shuts down, it goes on until the devices are no longer used, and removes them.</summary>
     /// <param name="options">The folder, the program, and who is told of events.</param>
     /// <param name="stop">Tells it to end.</param>
     /// <exception cref="MapException">The process is not root's, or the folder has a supervisor.</exception>
@@ -43,6 +44,15 @@ public sealed class MapSupervisor
             await Task.Delay(s_poll, CancellationToken.None);
         }
 
+        string[] served = [.. supervisor._children.Keys];
+        var shutdown = new HostShutdown(new ContainerHost(), TimeProvider.System, options.Warn);
+        Task release = shutdown.ReleaseIfDueAsync(() => supervisor.ListDevices(served));
+        while (await Task.WhenAny(release, Task.Delay(s_poll, CancellationToken.None)) != release)
+        {
+            supervisor.Poll();
+        }
+
+        await release;
         await supervisor.EndAsync();
     }
 
@@ -61,6 +71,19 @@ public sealed class MapSupervisor
             ? kernel.Transport != MapTransport.Fuse && (status.Failure is null || kernel.Transport == MapTransport.Ublk)
             : map.HasAskedSupervisor && status is { Disk: null, Failure: null };
     }
+
+    // The removal does without the map's lock, whose holder may be waiting for the cluster. The record stays, so that
+    // whoever has made the map can still unmap it.
+    private List<SupervisedDevice> ListDevices(string[] served) =>
+        [
+            .. from map in _registry.List()
+            let kernel = LocalKernels.Of(map.Record.Via)
+            where kernel is not null && (map.HasAskedSupervisor || served.Contains(map.Location))
+            let driver = new ServedDriver(kernel, new ExternalLauncher(_registry))
+            select new SupervisedDevice(map.Record.Volume, driver.Inspect(map).Disk, () =>
+                driver.DisconnectAsync(map, CancellationToken.None)
+            ),
+        ];
 
     private void Poll()
     {
@@ -90,7 +113,8 @@ public sealed class MapSupervisor
             if (MapFolder.TryOpen(folder) is { } map && NeedsServer(map))
             {
                 // setsid makes the shell the leader of a process group, so that one signal reaches its server too.
-                _children[folder] = new(map, Process.Start("setsid", ServerShell.Of(map, _options, writesLog: false)));
+                string[] shell = ServerShell.Of(map, _options, writesLog: false, isSupervised: true);
+                _children[folder] = new(map, Process.Start("setsid", shell));
             }
 
             _troubles.Remove(folder);
@@ -107,7 +131,7 @@ public sealed class MapSupervisor
     private async Task EndAsync()
     {
         List<Child> ending = [.. _children.Values.Where(child => !child.Shell.HasExited)];
-        List<Child> kept = ending.FindAll(child => child.Map.Record.Via == MapTransport.Fuse);
+        List<Child> kept = ending.FindAll(child => child.Map is { Record.Via: MapTransport.Fuse, IsStopping: false });
         if (kept.Count > 0)
         {
             _options.Warn(
@@ -124,7 +148,7 @@ public sealed class MapSupervisor
         }
 
         ending.RemoveAll(kept.Contains);
-        ending.ForEach(child => child.Signal(SystemCalls.Terminate));
+        ending.ForEach(child => child.Signal(SystemCalls.User2));
         long began = Stopwatch.GetTimestamp();
         while (
             ending.Exists(child => ServerLock.Inspect(child.Map).IsRunning)

@@ -38,6 +38,26 @@ internal interface IBlockDevices
 /// <summary>The disks of this machine.</summary>
 internal sealed class BlockDevices : IBlockDevices
 {
+    private const string OwnMounts = "/proc/self/mountinfo";
+    private const string Claimed = "mounted in a container, or claimed by the kernel";
+
+    /// <summary>The names of a disk and of its partitions, as far as a table of mounts has them.</summary>
+    public static List<string> ListMountedParts(string disk, string table) =>
+        [
+            .. from part in PartsOf(disk)
+            where FindMount(new() { [part.Key] = part.Value }, table) is not null
+            select part.Value,
+        ];
+
+    /// <summary>Says who may still write to a disk; null if nobody does. A loop device on it does not count, because
+    /// the kubelet makes one for each raw disk only to hold it open.</summary>
+    public static string? FindUser(string disk)
+    {
+        using SafeFileHandle claim = SystemCalls.OpenExclusively($"/dev/{disk}", out int error);
+        claim.Close();
+        return error == IoError.Busy ? Claimed : FindProcess(PartsOf(disk));
+    }
+
     public long SizeOf(string disk) =>
         KernelFiles.TryRead($"/sys/block/{disk}/size") is { } sectors
             ? long.Parse(sectors, CultureInfo.InvariantCulture) * 512
@@ -61,7 +81,7 @@ internal sealed class BlockDevices : IBlockDevices
     public IDisposable? TryClaim(string disk, out string? use)
     {
         Dictionary<string, string> parts = PartsOf(disk);
-        use = FindMount(parts) ?? FindHolder(disk, parts) ?? FindProcess(parts);
+        use = FindMount(parts, OwnMounts) ?? FindHolder(disk, parts) ?? FindProcess(parts);
         if (use is not null)
         {
             return null;
@@ -69,18 +89,15 @@ internal sealed class BlockDevices : IBlockDevices
 
         // This also finds swap space, and mounts that other mount namespaces have.
         SafeFileHandle claim = SystemCalls.OpenExclusively($"/dev/{disk}", out int error);
-        use = error == IoError.Busy ? "mounted in a container, or claimed by the kernel" : null;
+        use = error == IoError.Busy ? Claimed : null;
         return use is null ? claim : null;
     }
 
     public void Unmount(string disk)
     {
-        foreach ((string number, string name) in PartsOf(disk))
+        foreach (string name in ListMountedParts(disk, OwnMounts))
         {
-            if (FindMount(new() { [number] = name }) is not null)
-            {
-                SystemTool.Run("umount", "--all-targets", $"/dev/{name}");
-            }
+            SystemTool.Run("umount", "--all-targets", $"/dev/{name}");
         }
     }
 
@@ -101,8 +118,8 @@ internal sealed class BlockDevices : IBlockDevices
         return parts;
     }
 
-    private static string? FindMount(Dictionary<string, string> parts) =>
-        (KernelFiles.TryRead("/proc/self/mountinfo") ?? "")
+    private static string? FindMount(Dictionary<string, string> parts, string table) =>
+        (KernelFiles.TryRead(table) ?? "")
             .Split('\n')
             .Select(line => line.Split(' '))
             .Where(fields =>

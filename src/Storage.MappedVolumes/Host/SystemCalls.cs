@@ -8,6 +8,7 @@ namespace Storage.MappedVolumes.Host;
 internal static partial class SystemCalls
 {
     public const int Terminate = 15, // SIGTERM
+        User2 = 12, // SIGUSR2
         Kill = 9; // SIGKILL
     private const int NoSuchDevice = 6; // ENXIO
     private const int WriteOnly = 1,

@@ -60,11 +60,9 @@ public sealed class MapServer
         }
 
         using var signalled = new CancellationTokenSource();
-        using var registration = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal =>
-        {
-            signal.Cancel = true;
-            signalled.CancelAsync().Watch();
-        });
+        bool isSupervised = Environment.GetEnvironmentVariable(ServerShell.SupervisedVariable) is not null;
+        using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
+        using var dismiss = PosixSignalRegistration.Create((PosixSignal)SystemCalls.User2, OnSignal);
 
         // The mapper sets the mark before it looks at the lock, so a server that it misses sees the mark.
         using ServerLock? held = ServerLock.TryTake(map);
@@ -87,6 +85,15 @@ public sealed class MapServer
             s_watch
         );
         return await new MapServer(map, kernel, held, signalled.Token).RunAsync();
+
+        void OnSignal(PosixSignalContext signal)
+        {
+            signal.Cancel = true;
+            if (signal.Signal != PosixSignal.SIGTERM || !isSupervised || map.IsStopping)
+            {
+                signalled.CancelAsync().Watch();
+            }
+        }
     }
 
     /// <summary>Writes a line to the server's log.</summary>

@@ -16,7 +16,7 @@ public static partial class DriverManifests
         var text = new StringBuilder(NamespaceAndSecret(wanted.KubeNamespace, secret));
         if (wanted.Image is not null)
         {
-            string built = 
+            string built =
                 Read("driver.yaml")
                 + (wanted.HasSnapshotClasses ? Read("snapshot-classes.yaml") : "")
                 + (wanted.HasGroupSnapshots ? Read("group-rights.yaml") : "")

@@ -179,8 +179,8 @@ def soaks(seed: int) -> list[Soak]:
         Soak(
             "map",
             "[CHECK…]",
-            "A Linux guest maps volumes by ublk, NVMe/TCP and NBD while their servers are killed, and mounts one at "
-            "boot. tests/system/mapped-volumes has the checks.",
+            "A Linux guest maps volumes by ublk, NVMe/TCP and NBD while their servers are killed, mounts one at "
+            "boot, and shuts down under the CSI driver's disks. tests/system/mapped-volumes has the checks.",
             [Run(10)],
             [*LINUX_GUEST, disk(7)],
         ),

@@ -238,7 +238,13 @@ public sealed class VolumeMapperTests : IDisposable
         Assert.Equal(MapProblem.Invalid, (await RefusalAsync(request with { Via = MapTransport.Nvme })).Problem);
         await UnmapAsync("pool/disk");
         Assert.Null(_machine.Mapper.Find(map.Uuid));
-        Assert.Equal(MapTransport.Fuse, (await MapAsync(request with { PrefersGrowth = true })).Via);
+        request = request with { PrefersGrowth = true };
+        Assert.Equal(MapTransport.Ublk, (await MapAsync(request)).Via);
+        await UnmapAsync("pool/disk");
+        Assert.Equal(
+            MapTransport.Nbd,
+            (await MapAsync(request with { Transports = [MapTransport.Nbd, MapTransport.Fuse] })).Via
+        );
     }
 
     [Fact]
