@@ -26,6 +26,12 @@ public sealed class DriverVolumes(VolumeStore store)
     /// <summary>Where a volume went whose old name was removed; null if it has left no trace at this place.</summary>
     public async ValueTask<VolumePlace?> FindTraceAsync(VolumePlace place, CancellationToken cancellation)
     {
+        // An identity with namespaces only needs no trace: it is refused the old place for as long as the volume lives.
+        if (store.Tenant.IsConfined(place.PoolId, Access.Read))
+        {
+            return null;
+        }
+
         try
         {
             VolumeName key = store.Clones.NameWithout(place.PoolId, place.Id) with { Name = TraceKeys + place.Id };
@@ -33,9 +39,9 @@ public sealed class DriverVolumes(VolumeStore store)
                 ? VolumePlace.Parse(Encoding.UTF8.GetString(value))
                 : null;
         }
-        catch (ObjectOperationException e) when (e.Result is ResultCode.NotPermitted or ResultCode.NoSuchPool)
+        catch (ObjectOperationException e) when (e.Result == ResultCode.NoSuchPool)
         {
-            return null; // Older OSDs show no traces to an identity with namespaces only.
+            return null;
         }
     }
 

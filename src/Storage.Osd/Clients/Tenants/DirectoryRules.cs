@@ -12,7 +12,6 @@ namespace Storage.Osd;
 /// NAMESPACE/NAME                read, list; set and remove for its own volumes
 /// .creating/NAMESPACE/NAME@ID   read, list; set and remove for its own volumes
 /// .trash/ID, .kept/ID           for its own volumes, with a name in their namespace; list the trash by the tag
-/// .left/ID                      read and remove for its own volumes
 /// .namespace/NAMESPACE          read; change nothing but the counter of changes
 /// .group/NAMESPACE/NAME         read, list
 /// </code>
@@ -34,8 +33,6 @@ internal static class DirectoryRules
     private static ReadOnlySpan<byte> Trash => ".trash/"u8;
 
     private static ReadOnlySpan<byte> Kept => ".kept/"u8;
-
-    private static ReadOnlySpan<byte> Left => ".left/"u8;
 
     private static ReadOnlySpan<byte> Namespace => ".namespace/"u8;
 
@@ -103,7 +100,6 @@ internal static class DirectoryRules
     ) =>
         step.Code switch
         {
-            OperationCode.GetOmap or OperationCode.RemoveOmap when IsOwnId(step.Key, Left, grant, rights) => true,
             OperationCode.GetOmap or OperationCode.CompareOmap => IsInside(step.Key, grant)
                 || IsNamespace(step.Key, grant)
                 || IsOwnId(step.Key, Trash, grant, rights)

@@ -168,38 +168,51 @@ public sealed class OtherFeatureTests
             Assert.Contains("mirror disable", await FailsAsync(StatusCode.FailedPrecondition, _csi.DeleteAsync(a)));
         });
 
-    [Theory]
-    [InlineData("volumes rw pool=pool", null)]
-    [InlineData("volumes rw pool=pool namespace=acme", "acme")]
-    public void AVolumeThatWasMovedOutOfReachIsNotReportedAsDeleted(string rights, string? inside)
+    [Fact]
+    public void ATenantsVolumeThatWasMovedAwayIsReportedAsDeletedOnlyOnceItIsGone()
     {
         var world = new TenantWorld();
-        Allow(rights);
-        var csi = new TestController(world.NewStore("driver"), options => options with { Namespace = inside });
+        var csi = new TestController(world.Acme, options => options with { Namespace = "acme" });
+        world.Run(async () =>
+        {
+            string volume = await csi.CreateAsync("a");
+            await world.Admin.Mover.MoveAsync(new("pool", "acme/a"), new("fast", "a"));
+            await world.Admin.RemoveAsync(new("pool", "acme/a"));
+            await FailsAsync(StatusCode.PermissionDenied, csi.DeleteAsync(volume));
+            await world.Admin.RemoveAsync(new("fast", "a"));
+            await Task.Delay(TimeSpan.FromSeconds(1), world.Admin.Time);
+            await csi.DeleteAsync(volume);
+        });
+    }
+
+    [Fact]
+    public void AVolumeThatWasMovedOutOfReachIsNotReportedAsDeleted()
+    {
+        var world = new TenantWorld();
+        Allow("volumes rw pool=pool");
+        var csi = new TestController(world.NewStore("driver"));
         world.Run(async () =>
         {
             await Task.Delay(TimeSpan.FromSeconds(1), world.Admin.Time);
             string volume = await csi.CreateAsync("a");
-            VolumeName old = new("pool", inside is null ? "a" : $"{inside}/a");
-            await world.Admin.Mover.MoveAsync(old, new("fast", "a"));
+            await world.Admin.Mover.MoveAsync(new("pool", "a"), new("fast", "a"));
             await FailsAsync(StatusCode.PermissionDenied, csi.DeleteAsync(volume));
-            await world.Admin.RemoveAsync(old);
-            await Task.Delay(TimeSpan.FromSeconds(1), world.Admin.Time);
+            await world.Admin.RemoveAsync(new("pool", "a"));
             Assert.Contains("pool fast", await FailsAsync(StatusCode.PermissionDenied, csi.DeleteAsync(volume)));
             await FailsAsync(StatusCode.PermissionDenied, csi.UnpublishAsync(volume, "node/n"));
 
-            Allow(rights, "volumes rw pool=fast");
+            Allow("volumes rw pool=pool", "volumes rw pool=fast");
             await Task.Delay(TimeSpan.FromSeconds(1), world.Admin.Time);
             await csi.DeleteAsync(volume);
-            await csi.DeleteAsync(volume);
             Assert.Empty(await world.Admin.ListAsync("fast"));
-            Assert.DoesNotContain(await new TestController(world.Admin).DirectoryAsync(), key => key.Contains(".left"));
+            Assert.DoesNotContain(await csi.DirectoryAsync(), key => key.Contains(".left"));
+            await csi.DeleteAsync(volume);
         });
 
         void Allow(params string[] all)
         {
             Cluster.ClusterSecurity before = world.Cluster.Monitor.Map.Security;
-            var driver = new Cluster.Entity("driver", Cluster.Capabilities.Parse(string.Join(", ", all)), ["key"]);
+            var driver = new Cluster.Entity("driver", Cluster.Capabilities.Parse(all), ["key"]);
             world.Cluster.Monitor.ChangeNow(increment => increment.Security = before.With(driver).ChangesSince(before));
         }
     }
