@@ -50,6 +50,51 @@ public sealed class MapTests(ClusterFixture cluster)
             """
         );
 
+    // The host has namespaces of its own, and its first process has the name of systemd's last phase.
+    [FactWithFuse]
+    [Trait("Length", "long")]
+    public Task AHostThatShutsDownKeepsTheLastWritesOfAContainerAndLosesTheDevice() =>
+        cluster.RunScriptAsync(
+            $$"""
+            export STORAGE_MAPS=$PWD/maps PATH=$PATH:/usr/sbin:/sbin program=$root/cluster/storage data={{cluster.Data}}
+            storage volume create last-words --size 16MiB
+            mkdir staged
+            cp /bin/bash systemd-shutdown
+            cat >host <<'END'
+            await() { until "$@"; do sleep 0.1; done; }
+            has_served() { [ "$(grep -c 'by process' log)" = "$1" ]; }
+            unshare --mount "$program" mapper run >log 2>&1 &
+            supervisor=$!
+            trap 'cat log' EXIT
+            await test -e maps/maps.lock
+            disk=$("$program" --data "$data" volume map last-words --via fuse --external-mapper)
+            backing=$(cat "/sys/block/${disk#/dev/}/loop/backing_file")
+            await has_served 1
+            kill -USR2 "$(sed -n 's/.*by process //p' log)"
+            await has_served 2
+            mkfs.ext4 -q "$disk"
+            mount "$disk" staged
+            unshare --mount bash -ec 'touch running; until [ -e ending ]; do sleep 0.1; done
+                echo synced >staged/a; sync staged/a; echo unsynced >staged/b' &
+            container=$!
+            await test -e running
+
+            server=$(sed -n 's/.*by process //p' log | tail -n 1)
+            kill "$supervisor" "$server" "$(awk '/^PPid/ { print $2 }' "/proc/$server/status")"
+            await eval '! grep -q "$PWD/staged" /proc/1/mountinfo'
+            touch ending
+            wait $container
+            wait $supervisor
+            has_served 2
+            [ "$(grep -c 'fails now' log)" = 0 ]
+            await eval '! grep -qs "$backing" /sys/block/loop*/loop/backing_file'
+            END
+            unshare --pid --fork --kill-child --mount-proc ./systemd-shutdown -e host
+            storage volume export last-words image
+            [ "$(debugfs -R 'cat a' image)$(debugfs -R 'cat b' image)" = syncedunsynced ]
+            """
+        );
+
     private sealed class FactWithFuseAttribute : FactAttribute
     {
         public override string? Skip { get; set; } =
