@@ -56,7 +56,8 @@ public sealed class MapTests(ClusterFixture cluster)
     public Task AHostThatShutsDownKeepsTheLastWritesOfAContainerAndLosesTheDevice() =>
         cluster.RunScriptAsync(
             $$"""
-            export STORAGE_MAPS=$PWD/maps PATH=$PATH:/usr/sbin:/sbin program=$root/cluster/storage data={{cluster.Data}}
+            export STORAGE_MAPS=$PWD/maps PATH=$PATH:/usr/sbin:/sbin program=$root/cluster/storage
+            export cluster={{cluster.Data}}
             storage volume create last-words --size 16MiB
             mkdir staged
             cp /bin/bash systemd-shutdown
@@ -67,7 +68,7 @@ public sealed class MapTests(ClusterFixture cluster)
             supervisor=$!
             trap 'cat log' EXIT
             await test -e maps/maps.lock
-            disk=$("$program" --data "$data" volume map last-words --via fuse --external-mapper)
+            disk=$("$program" --data "$cluster" volume map last-words --via fuse --external-mapper)
             backing=$(cat "/sys/block/${disk#/dev/}/loop/backing_file")
             await has_served 1
             kill -USR2 "$(sed -n 's/.*by process //p' log)"
