@@ -55,9 +55,8 @@ public sealed class MapTests(ClusterFixture cluster)
     [Trait("Length", "long")]
     public Task AHostThatShutsDownKeepsTheLastWritesOfAContainerAndLosesTheDevice() =>
         cluster.RunScriptAsync(
-            $$"""
-            export STORAGE_MAPS=$PWD/maps PATH=$PATH:/usr/sbin:/sbin program=$root/cluster/storage
-            export cluster={{cluster.Data}}
+            """
+            export STORAGE_MAPS=$PWD/maps PATH=$PATH:/usr/sbin:/sbin program=$root/cluster/storage data
             storage volume create last-words --size 16MiB
             mkdir staged
             cp /bin/bash systemd-shutdown
@@ -68,7 +67,7 @@ public sealed class MapTests(ClusterFixture cluster)
             supervisor=$!
             trap 'cat log' EXIT
             await test -e maps/maps.lock
-            disk=$("$program" --data "$cluster" volume map last-words --via fuse --external-mapper)
+            disk=$("$program" --data "$data" volume map last-words --via fuse --external-mapper)
             backing=$(cat "/sys/block/${disk#/dev/}/loop/backing_file")
             await has_served 1
             kill -USR2 "$(sed -n 's/.*by process //p' log)"

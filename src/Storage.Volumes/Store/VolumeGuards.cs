@@ -114,9 +114,6 @@ public sealed class VolumeGuards(VolumeStore store)
         }
     }
 
-    /// <summary>Whether a volume has so many snapshots that another one is refused.</summary>
-    public static bool IsAtSnapshotLimit(VolumeInfo info) => info.Snapshots.All.Count >= VolumeSnapshots.Most;
-
     internal static void RefuseTooManySnapshots(VolumeInfo info)
     {
         if (IsAtSnapshotLimit(info))
