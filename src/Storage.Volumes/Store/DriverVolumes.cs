@@ -14,7 +14,7 @@ public sealed class DriverVolumes(VolumeStore store)
     /// <summary>The note with the name of the driver that has created or used a volume.</summary>
     public const string Note = "csi.driver";
 
-    private const string TraceKeys = ".left/";
+    private const string TraceKeys = ".went/";
 
     /// <summary>The name under which a volume that the driver has deleted keeps its snapshots.</summary>
     public static string DeletedName(Guid uuid) => $"csi.deleted.{uuid}";

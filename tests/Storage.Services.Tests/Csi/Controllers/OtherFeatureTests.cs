@@ -205,7 +205,7 @@ public sealed class OtherFeatureTests
             await Task.Delay(TimeSpan.FromSeconds(1), world.Admin.Time);
             await csi.DeleteAsync(volume);
             Assert.Empty(await world.Admin.ListAsync("fast"));
-            Assert.DoesNotContain(await csi.DirectoryAsync(), key => key.Contains(".left"));
+            Assert.DoesNotContain(await csi.DirectoryAsync(), key => key.Contains(".went"));
             await csi.DeleteAsync(volume);
         });
 
