@@ -16,6 +16,34 @@ public sealed record Caller(Principal Principal)
     /// </summary>
     public Action<string> Removed { get; init; } = static _ => { };
 
+    /// <summary>Is told before an operation stops clients, and calls the operation off by throwing. Null if nobody
+    /// would read it, as in the API; nobody is looked for then.</summary>
+    public Func<Outage, Task>? Announce { get; init; }
+
     /// <summary>Takes the share of long work that is done, from 0 to 1; called on any thread.</summary>
     public Action<double> Progress { get; init; } = static _ => { };
+
+    /// <summary>Looks for clients that the next step would stop, and tells <see cref="Announce"/> of them.</summary>
+    /// <param name="time">The clock.</param>
+    /// <param name="find">Gives one of <see cref="Outage.Effects"/>, or null.</param>
+    /// <param name="cancellation">Gives up.</param>
+    internal async Task AnnounceAsync(
+        TimeProvider time,
+        Func<CancellationToken, Task<string?>> find,
+        CancellationToken cancellation
+    )
+    {
+        if (Announce is not null)
+        {
+            await Announce(await Outage.FindAsync(SearchAsync, time, cancellation));
+        }
+
+        async Task SearchAsync(Action<string> found, CancellationToken patience)
+        {
+            if (await find(patience) is { } effect)
+            {
+                found(effect);
+            }
+        }
+    }
 }

@@ -40,7 +40,8 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         await PressAsync("s3 bucket create&name=knobs&owner=knob", "Done", "belongs to knob");
         await PressAsync("s3 bucket recount&bucket=knobs", "Done", "holds 0 objects");
         await PressAsync("s3 bucket rm&bucket=knobs", "Done", "removed");
-        await PressAsync("s3 user suspend&name=knob", "Done", "suspended");
+        await PressAsync("s3 user suspend&name=knob", "Failed", "all requests of knob");
+        await PressAsync("s3 user suspend&name=knob&insist=1", "Done", "suspended");
         await PressAsync("s3 user resume&name=knob", "Done", "resumed");
         await PressAsync("s3 user rm&name=knob", "Done", "removed");
 
@@ -93,6 +94,11 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         Assert.Matches("(?s)<dd[^>]*>3 GiB</dd>.*<dd[^>]*>zstd", await _browser.GetStringAsync("/pool?name=knobs"));
         await PressAsync("pool rm&pool=knobs", "Failed", "--yes-i-really-mean-it");
         await PressAsync("pool rm&pool=knobs&insist=1", "Done", "removed");
+        await SeeAsync("/pools", "Restore knobs");
+        await PressAsync("pool trash restore&pool=knobs&name=dials", "Done", "restored as");
+        await PressAsync("pool rm&pool=dials&insist=1", "Done", "brings it back");
+        await PressAsync("pool trash purge&pool=dials", "Done", "purged");
+        await PressAsync("osd set&flag=pause", "Failed", "all reads and writes would wait");
 
         await PressAsync("osd set&flag=noout", "Done", "noout");
         await SeeAsync("/machines", "Unset noout");

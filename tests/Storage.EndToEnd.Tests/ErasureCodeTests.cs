@@ -56,8 +56,8 @@ public sealed class ErasureCodeTests(ClusterFixture cluster)
         );
         await Task.WhenAll(s3.DeleteObjectAsync("coded", "before"), s3.DeleteObjectAsync("coded", "after"));
         await s3.DeleteBucketAsync("coded");
-        await RunAsync("pool rm cold --yes-i-really-mean-it");
-        await RunAsync("pool rm cold-s3 --yes-i-really-mean-it");
+        await RunAsync("pool rm cold --now --yes-i-really-mean-it");
+        await RunAsync("pool rm cold-s3 --now --yes-i-really-mean-it");
     }
 
     private static void AssertSame(byte[] expected, byte[] found) =>

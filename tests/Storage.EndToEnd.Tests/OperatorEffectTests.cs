@@ -175,7 +175,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         );
         await cluster.WaitHealthyAsync();
         Assert.DoesNotContain(2, await ActingAsync("classed"));
-        await OkAsync("pool", "rm", "classed", Sure);
+        await OkAsync("pool", "rm", "classed", "--now", Sure);
 
         // An OSD on a host of its own.
         await OkAsync("osd", "crush", "add-bucket", "shelf", "host", "root=default");
@@ -219,7 +219,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         await cluster.WaitHealthyAsync();
         double after = await WorstAsync("plan");
         Assert.True(after <= before && after <= 2, $"farthest from its share: {before} PGs, then {after}");
-        await OkAsync("pool", "rm", "uneven", Sure);
+        await OkAsync("pool", "rm", "uneven", "--now", Sure);
         await cluster.WaitHealthyAsync();
     }
 
@@ -262,7 +262,25 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         await cluster.WaitHealthyAsync();
         await OkAsync("object", "get", "whole", _file + ".back", "--pool", "flipped");
         Assert.Equal(hash, await Files.HashAsync(_file + ".back"));
-        await OkAsync("pool", "rm", "flipped", Sure);
+        await OkAsync("pool", "rm", "flipped", "--now", Sure);
+    }
+
+    [Fact]
+    [Trait("Length", "long")]
+    public async Task AScriptIsWarnedOfTheGuestsThatItStopsAndGoesOn()
+    {
+        await cluster.WholeAsync();
+        string volume = await cluster.VolumeAsync("8MiB");
+
+        // A forecast is given up after some seconds, so a busy machine may need another try.
+        await cluster.WaitAsync("the warning", async () =>
+        {
+            using NbdClient guest = await NbdClient.ConnectAsync(cluster.NbdPort, volume);
+            await guest.ReadAsync(0, 4096);
+            return (await cluster.StorageAsync("daemon", "restart", "nbd.0"))
+                .Expect()
+                .Error.Contains("warning: guests without a path through another gateway", StringComparison.Ordinal);
+        });
     }
 
     private async Task OkAsync(params string[] arguments) => (await cluster.StorageAsync(arguments)).Expect();

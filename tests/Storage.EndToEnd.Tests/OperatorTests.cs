@@ -138,6 +138,11 @@ public sealed class OperatorTests(ClusterFixture cluster)
         Assert.Equal(hash, await Files.HashAsync(file + ".back"));
         await OkAsync("pool", "set", "precious", "size", "1", Sure);
         await OkAsync("pool", "rm", "precious", Sure);
+        await RefusedAsync("no pool", "object", "get", "kept", file + ".gone", "--pool", "precious");
+        await OkAsync("pool", "trash", "restore", "precious");
+        await OkAsync("object", "get", "kept", file + ".restored", "--pool", "precious");
+        Assert.Equal(hash, await Files.HashAsync(file + ".restored"));
+        await OkAsync("pool", "rm", "precious", "--now", Sure);
         await RefusedAsync("no pool", "pool", "rm", "precious");
         Assert.Contains(
             "pool 'precious' removed",

@@ -21,7 +21,7 @@ public sealed class VolumeCommandTests(ClusterFixture cluster)
 
     private const string WithPool = """
         storage pool create $v --application block --pg-num 2
-        trap 'storage pool rm $v --yes-i-really-mean-it' EXIT
+        trap 'storage pool rm $v --now --yes-i-really-mean-it' EXIT
         """;
 
     // The command reads one passphrase from a pipe. That is longer than a pipe holds, so writing it waits until the

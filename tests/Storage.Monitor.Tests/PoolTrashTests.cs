@@ -145,7 +145,7 @@ public sealed class PoolTrashTests
         Assert.Equal("vms", Trash);
         _cluster.Pass(15);
         Assert.Empty(Map.Pools);
-        Assert.Contains("pool 'vms' (id 1) is purged from the trash: its time of 1m 40s is over", Log);
+        Assert.Contains("pool 'vms' (id 1) is purged from the trash: its time of 1 minute 40 seconds is over", Log);
     }
 
     [Fact]

@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Storage.Simulation.Tests;
 
-/// <summary>Whole clusters whose pool is removed, restored and purged, with crashes during and after each step.</summary>
+/// <summary>Whole clusters whose pool is removed, restored and purged, with crashes at each step.</summary>
 public sealed class PoolTrashSimulationTests
 {
     [Fact]

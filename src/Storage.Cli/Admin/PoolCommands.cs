@@ -373,6 +373,13 @@ internal static class PoolCommands
                     PoolListReply pools = await run
                         .Admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation)
                         .ConfigureAwait(false);
+                    var removal = new PoolRemoveRequest
+                    {
+                        Name = run.Get(name),
+                        Confirmed = true,
+                        DependentsChecked = true,
+                    };
+                    await run.Outages.WarnOfAsync("PoolRemove", removal, cancellation);
                     string fate = await PoolRemoval.DescribeAsync(run.Admin, run.Get(now), cancellation);
                     throw new OperatorException(
                         pools.Pools.FirstOrDefault(pool => pool.Name == run.Get(name)) is { } pool

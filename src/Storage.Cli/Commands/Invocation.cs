@@ -19,10 +19,20 @@ internal sealed class Invocation(ParseResult parsed) : IDisposable
 
     /// <summary>The cluster's description.</summary>
     /// <exception cref="OperatorException">There is none where it was looked for.</exception>
-    public ClusterFile Cluster => _cluster ??= ClusterFile.Find(Data);
+    public ClusterFile Cluster
+    {
+        get => _cluster ??= ClusterFile.Find(Data);
+        set => _cluster = value;
+    }
 
-    /// <summary>The monitors' admin API.</summary>
-    public AdminClient Admin => _admin ??= Cluster.ConnectAdmin();
+    /// <summary>The monitors' admin API. A request that would stop clients is announced before it is sent.</summary>
+    public AdminClient Admin => _admin ??= Cluster.ConnectAdmin().With(new BeforeCalls(Outages.BeforeRequestAsync));
+
+    /// <summary>Tells the operator before clients are stopped.</summary>
+    public OutagePrompt Outages => field ??= new OutagePrompt(this);
+
+    /// <summary>Whether the operator has answered all questions in advance.</summary>
+    public bool IsConfirmed => parsed.GetValue<bool>(Verb.Confirmation);
 
     /// <summary>The command's client of the OSDs, once it has opened one.</summary>
     public ClientSession? Session { get; set; }

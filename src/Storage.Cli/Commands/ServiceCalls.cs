@@ -38,7 +38,12 @@ internal static class ServiceCalls
     {
         await using ClientSession session = await DataSession.OpenAsync(run, cancellation);
         using Progress? progress = label is null ? null : new Progress(label);
-        Caller caller = Caller.Self with { Warn = Warn, Progress = done => progress?.Report(done) };
+        Caller caller = Caller.Self with
+        {
+            Warn = Warn,
+            Announce = outage => run.Outages.AnnounceAsync(outage, cancellation),
+            Progress = done => progress?.Report(done),
+        };
         ClusterServices services = session.NewServices(
             $"a command at {Environment.MachineName}, process {Environment.ProcessId}",
             () => run.Admin,

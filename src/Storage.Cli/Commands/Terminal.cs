@@ -1,3 +1,4 @@
+using System.Text;
 using Spectre.Console;
 
 namespace Storage.Cli.Commands;
@@ -82,6 +83,31 @@ internal static class Terminal
             );
             await Task.Delay(interval, cancellation).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Asks the person at the terminal, and waits for Enter.</summary>
+    /// <param name="prompt">Goes to standard error.</param>
+    /// <param name="echoes">Whether what is typed is shown.</param>
+    public static string Ask(string prompt, bool echoes)
+    {
+        Console.Error.Write(prompt);
+        var text = new StringBuilder();
+        while (Console.ReadKey(intercept: true) is { Key: not ConsoleKey.Enter } key)
+        {
+            if (key.Key == ConsoleKey.Backspace && text.Length > 0)
+            {
+                text.Length--;
+                Console.Error.Write(echoes ? "\b \b" : "");
+            }
+            else if (!char.IsControl(key.KeyChar))
+            {
+                text.Append(key.KeyChar);
+                Console.Error.Write(echoes ? key.KeyChar.ToString() : "");
+            }
+        }
+
+        Console.Error.WriteLine();
+        return text.ToString();
     }
 
     /// <summary>Text in the colour of its meaning.</summary>

@@ -119,7 +119,7 @@ internal static class UsageErrors
 
     private static IEnumerable<string> OptionsOf(CommandResult result)
     {
-        IEnumerable<string> own = result.Command.Options.Select(option => option.Name);
+        IEnumerable<string> own = result.Command.Options.Where(option => !option.Hidden).Select(option => option.Name);
         for (SymbolResult? above = result.Parent; above is CommandResult { Command: { } command }; above = above.Parent)
         {
             own = own.Concat(command.Options.Where(option => option.Recursive).Select(option => option.Name));

@@ -12,6 +12,9 @@ internal sealed class Verb : Command
     /// <summary>Exit code of a command that failed.</summary>
     public const int Failure = 1;
 
+    /// <summary>The option that overrules guards, and answers the question before clients are stopped.</summary>
+    public const string Confirmation = "--yes-i-really-mean-it";
+
     public Verb(string name, string description, params string[] examples)
         : base(name, description) => Examples = examples;
 
@@ -25,6 +28,14 @@ internal sealed class Verb : Command
     /// <param name="action">Returns the process's exit code.</param>
     public Verb Does(Func<Invocation, CancellationToken, Task<int>> action)
     {
+        // Whether a command stops clients depends on the cluster, so every command takes the answer.
+        if (!Options.Any(option => option.Name == Confirmation))
+        {
+            Add(
+                new Option<bool>(Confirmation) { Hidden = true, Description = "Do not ask before clients are stopped." }
+            );
+        }
+
         SetAction(
             async (parsed, cancellation) =>
             {

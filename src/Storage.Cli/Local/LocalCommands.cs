@@ -114,7 +114,15 @@ internal static class LocalCommands
             Arity = ArgumentArity.OneOrMore,
         };
         return new Verb(name, description, $"storage daemon {name} osd.1") { names }.Does(
-            (run, cancellation) => act(new DaemonControl(run.Cluster), run.Get(names), cancellation)
+            async (run, cancellation) =>
+            {
+                if (name != "start" && !run.Cluster.SingleProcess)
+                {
+                    await run.Outages.BeforeStopAsync(run.Get(names), cancellation);
+                }
+
+                await act(new DaemonControl(run.Cluster), run.Get(names), cancellation);
+            }
         );
     }
 

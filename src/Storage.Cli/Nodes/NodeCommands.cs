@@ -214,7 +214,14 @@ internal static class NodeCommands
                 "stop",
                 "Stops its daemons in order, and lets their disks go. Nothing is copied elsewhere for ten minutes.",
                 "storage node stop"
-            ).Does((run, cancellation) => new NodeDaemons(ClusterOf(run).Folder, Report).StopAsync(cancellation)),
+            ).Does(
+                async (run, cancellation) =>
+                {
+                    run.Cluster = ClusterOf(run);
+                    await run.Outages.BeforeStopAsync(null, cancellation);
+                    await new NodeDaemons(run.Cluster.Folder, Report).StopAsync(cancellation);
+                }
+            ),
             new Verb(
                 "refresh",
                 "Renews this node's certificate if that is due, and notes the monitors. With systemd a timer runs it.",

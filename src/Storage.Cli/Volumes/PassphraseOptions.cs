@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text;
 using Google.Protobuf;
 using Storage.Block;
 using Storage.Cli.Commands;
@@ -61,23 +60,8 @@ internal static class PassphraseOptions
             : throw new OperatorException("the two differ; nothing was done.");
     }
 
-    private static string Ask(string prompt)
-    {
-        Console.Error.Write($"{prompt}: ");
-        var text = new StringBuilder();
-        while (Console.ReadKey(intercept: true) is { Key: not ConsoleKey.Enter } key)
-        {
-            if (key.Key == ConsoleKey.Backspace)
-            {
-                text.Length = Math.Max(0, text.Length - 1);
-            }
-            else if (!char.IsControl(key.KeyChar))
-            {
-                text.Append(key.KeyChar);
-            }
-        }
-
-        Console.Error.WriteLine();
-        return text.Length > 0 ? text.ToString() : throw new OperatorException("an empty passphrase protects nothing.");
-    }
+    private static string Ask(string prompt) =>
+        Terminal.Ask($"{prompt}: ", echoes: false) is { Length: > 0 } typed
+            ? typed
+            : throw new OperatorException("an empty passphrase protects nothing.");
 }

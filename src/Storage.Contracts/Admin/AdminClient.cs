@@ -1,3 +1,6 @@
+using Grpc.Core;
+using Grpc.Core.Interceptors;
+
 namespace Storage.Rpc.Admin;
 
 /// <summary>
@@ -6,7 +9,7 @@ namespace Storage.Rpc.Admin;
 /// id by which monitors know it again, so that a change is carried out once. Safe for concurrent use.
 /// </summary>
 /// <remarks>
-/// Failures are a <see cref="Grpc.Core.RpcException"/>, except the caller's own cancellation, an
+/// Failures are a <see cref="RpcException"/>, except the caller's own cancellation, an
 /// <see cref="OperationCanceledException"/>. After Unavailable and DeadlineExceeded it is open whether a change was
 /// made.
 /// </remarks>
@@ -24,7 +27,15 @@ public sealed class AdminClient : Monitor.MonitorClient, IDisposable
         : this(new MonitorChannels(addresses, options ?? new AdminClientOptions())) { }
 
     private AdminClient(MonitorChannels channels)
-        : base(new MonitorInvoker(channels)) => _channels = channels;
+        : this(channels, new MonitorInvoker(channels)) { }
+
+    private AdminClient(MonitorChannels channels, CallInvoker invoker)
+        : base(invoker) => _channels = channels;
+
+    /// <summary>A client whose calls pass an interceptor. It shares this one's connections, so disposing of either
+    /// closes both.</summary>
+    public AdminClient With(Interceptor interceptor) =>
+        new(_channels, new MonitorInvoker(_channels).Intercept(interceptor));
 
     /// <summary>Closes all connections; calls under way fail.</summary>
     public void Dispose() => _channels.Dispose();

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Grpc.Core;
+using Grpc.Core.Interceptors;
 using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
@@ -92,7 +93,8 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         );
 
     /// <summary>Calls the admin API as <see cref="Admin"/> does, but with the rights of an identity.</summary>
-    public MonitorClient AdminAs(Principal caller) => new(new InsideCalls(daemon, caller));
+    public MonitorClient AdminAs(Principal caller, Interceptor interceptor) =>
+        new(new InsideCalls(daemon, caller).Intercept(interceptor));
 
     /// <summary>Asks all monitors which daemons are connected, and adds those that were connected earlier.</summary>
     public async Task<IReadOnlyList<ScrapeTarget>> ListDaemonsAsync(CancellationToken cancellation)

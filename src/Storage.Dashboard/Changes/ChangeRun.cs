@@ -1,6 +1,9 @@
 using System.Security.Cryptography;
+using Storage.Coding;
 using Storage.Daemons.Monitors;
 using Storage.Hosting.Configuration;
+using Storage.Nodes.Administration;
+using Storage.Rpc.Admin;
 using Storage.Services;
 
 namespace Storage.Dashboard;
@@ -29,7 +32,28 @@ internal sealed record ChangeRun(ClusterObserver View, Visitor User, Change Chan
 
     /// <summary>The user, as the services see a caller.</summary>
     public Caller Caller =>
-        new(User.Principal) { Warn = text => Print($"storage: {text}"), Progress = done => Progress = done };
+        new(User.Principal)
+        {
+            Warn = text => Print($"storage: {text}"),
+            Progress = done => Progress = done,
+            Announce = AnnounceAsync,
+        };
+
+    /// <summary>Announces each request of the admin API that would stop clients.</summary>
+    public BeforeCalls Guard =>
+        new(
+            async (method, request, cancellation) =>
+                await AnnounceAsync(await Outages.OfRequestAsync(method, request, cancellation))
+        );
+
+    /// <summary>Finds out whom a change would stop.</summary>
+    public OutageCheck Outages =>
+        new(
+            () => View.Admin,
+            (map, cancellation) => ConnectedDaemons.ListSessionsAsync(Cluster, map, cancellation),
+            (call, _) => CallAsync(call),
+            TimeProvider.System
+        );
 
     /// <summary>The first argument of the change.</summary>
     public string Subject => Change.Values[0];
@@ -54,6 +78,16 @@ internal sealed record ChangeRun(ClusterObserver View, Visitor User, Change Chan
         {
             throw new TimeoutException("no monitor sent a cluster map within 30 s, so nothing was changed.", e);
         }
+    }
+
+    /// <summary>Prints whom the next step would stop.</summary>
+    /// <exception cref="OperatorException">It would stop somebody, and the user has not insisted.</exception>
+    public Task AnnounceAsync(Outage outage)
+    {
+        outage.Lines.ToList().ForEach(line => Print($"storage: {line}"));
+        return outage.Effects.Count == 0 || Change.Insists
+            ? Task.CompletedTask
+            : throw new OperatorException($"the change was not made; add {Change.Insist} to make it.");
     }
 
     public void Print(string line)

@@ -69,7 +69,7 @@ internal static class ClusterButtons
         Privilege needs,
         string pattern,
         Func<AdminClient, ChangeRun, Task<string>> work
-    ) => new(verb, needs, pattern, async run => await work((await run.ConnectAsync()).Admin, run));
+    ) => new(verb, needs, pattern, async run => await work((await run.ConnectAsync()).Admin.With(run.Guard), run));
 
     private static OsdIdsRequest OsdOf(ChangeRun run) =>
         new() { Osds = { run.Change.Values.Select(osd => OsdName.Parse(osd)) }, Confirmed = run.Change.Insists };

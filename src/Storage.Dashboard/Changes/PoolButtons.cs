@@ -35,7 +35,7 @@ internal static class PoolButtons
     ];
 
     private static Button Of(string verb, string pattern, Func<MonitorClient, ChangeRun, Task<string>> work) =>
-        new(verb, Privilege.Cluster, pattern, run => work(run.View.AdminAs(run.User.Principal), run));
+        new(verb, Privilege.Cluster, pattern, run => work(run.View.AdminAs(run.User.Principal, run.Guard), run));
 
     private static string Tell(string done, IEnumerable<string> summary, IEnumerable<string> warnings) =>
         string.Join('\n', [done, .. summary, .. warnings.Select(warning => $"Warning: {warning}")]);
@@ -96,6 +96,14 @@ internal static class PoolButtons
             await services.Dependents.CheckPoolRemovalAsync(run.Subject, Services.Waiver.None, run.Caller, default);
             return true;
         });
+        var removal = new PoolRemoveRequest
+        {
+            Name = run.Subject,
+            Confirmed = true,
+            DependentsChecked = true,
+        };
+        Services.Outage outage = await run.Outages.OfRequestAsync("PoolRemove", removal, default);
+        outage.Lines.ToList().ForEach(run.Caller.Warn);
         throw new OperatorException(
             $"this removes pool {run.Subject} with all of its data "
                 + $"{await PoolRemoval.DescribeAsync(admin, now, default)}; add {Change.Insist} to do it."

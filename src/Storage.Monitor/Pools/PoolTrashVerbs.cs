@@ -117,7 +117,7 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
         string word = PoolTrash.In(draft.Pools).Count(one => one.Name == pool.Name) > 1 ? $"{pool.Id}" : pool.Name;
         return leader.Trash.FindNeed(draft.Base, pool) is { } need
             ? $"{done}. It will be purged from the trash at once: {need}."
-            : $"{done}. For {Durations.Rough(time)}, 'storage pool trash restore {word}' brings it back, unless OSDs "
+            : $"{done}. For {Durations.Words(time)}, 'storage pool trash restore {word}' brings it back, unless OSDs "
                 + "need its room.";
     }
 

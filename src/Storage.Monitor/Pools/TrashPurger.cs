@@ -47,7 +47,7 @@ internal sealed class TrashPurger(MapLeader leader, string name)
         {
             string? why =
                 PoolTrash.ExpiryOf(map, pool.Trash!) <= leader.ClockMilliseconds
-                    ? $"its time of {Durations.Rough(KnownSettings.PoolTrashTime.In(map))} is over"
+                    ? $"its time of {Durations.Words(KnownSettings.PoolTrashTime.In(map))} is over"
                     : NameNeedy(map, pool, lacking) ?? NameTooManyGroups(map, pool, copies);
             if (why is null)
             {

@@ -30,6 +30,8 @@ public sealed class MapTrial
         _leader.Start(TimeSpan.Zero, "a trial begins");
         var quorum = new QuorumView([], [], "", 0, TimeSpan.Zero);
         MapVerbs.AddTo(_verbs, _leader, () => TimeSpan.Zero, () => quorum, new Random(0));
+        new Disks.DiskVerbs(_leader).AddTo(_verbs);
+        new StretchVerbs(_leader, new Connectivity(0, () => TimeSpan.Zero)).AddTo(_verbs);
         FigureReport.Restore(figures, Map, _leader.Statistics);
     }
 

@@ -106,6 +106,11 @@ public sealed class ClusterSecuring(
     {
         if (new IdentityFolder(cluster.Folder).AllowsPlain)
         {
+            if (confirmed && await FindPlainAsync(onlyMonitors: false) is { } cutOff)
+            {
+                report($"warning: whoever has no identity is cut off. It is {cutOff}");
+            }
+
             await Polling.UntilAsync(() => FindPlainAsync(confirmed), s_patience, report, cancellation);
         }
 

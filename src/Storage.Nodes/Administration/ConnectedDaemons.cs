@@ -9,14 +9,40 @@ namespace Storage.Nodes.Administration;
 /// <param name="Silent">Monitors that do not tell, each with the reason.</param>
 /// <param name="Monitors">All monitors.</param>
 /// <param name="Osds">All OSDs.</param>
-internal sealed record ConnectedDaemons(
+public sealed record ConnectedDaemons(
     IReadOnlyList<SessionInfo> Sessions,
     IReadOnlyList<string> Silent,
     IReadOnlyList<MonitorInfo> Monitors,
     IReadOnlyList<OsdInfo> Osds
 )
 {
-    public static async Task<ConnectedDaemons> AskAsync(
+    /// <summary>Asks all monitors of a map at once, and leaves out those that do not answer within a second.</summary>
+    public static async Task<IReadOnlyList<SessionInfo>> ListSessionsAsync(
+        ClusterFile cluster,
+        Cluster.ClusterMap map,
+        CancellationToken cancellation
+    )
+    {
+        ArgumentNullException.ThrowIfNull(map);
+        return [.. (await Task.WhenAll(map.Monitors.Select(AskOneAsync))).SelectMany(sessions => sessions)];
+
+        async Task<IEnumerable<SessionInfo>> AskOneAsync(Cluster.MonitorInfo monitor)
+        {
+            using AdminClient one = (cluster with { Monitors = [MonitorEntry.Of(monitor)] }).ConnectAdmin(
+                new AdminClientOptions { Timeout = TimeSpan.FromSeconds(1) }
+            );
+            try
+            {
+                return (await one.SessionsAsync(new SessionsRequest(), cancellationToken: cancellation)).Sessions;
+            }
+            catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
+            {
+                return []; // its clients go to another one
+            }
+        }
+    }
+
+    internal static async Task<ConnectedDaemons> AskAsync(
         ClusterFile cluster,
         bool onlyTls,
         CancellationToken cancellation

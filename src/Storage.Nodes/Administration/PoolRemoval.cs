@@ -15,7 +15,7 @@ public static class PoolRemoval
         TimeSpan time = KnownSettings.PoolTrashTime.In(map);
         return now || time == TimeSpan.Zero ? "for good"
             : map.Level < FormatLevel.PoolTrash ? "for good, because there is no trash before 'storage upgrade finish'"
-            : $"to the trash, which keeps it for {Coding.Durations.Rough(time)} unless OSDs need the room";
+            : $"to the trash, which keeps it for {Coding.Durations.Words(time)} unless OSDs need the room";
     }
 
     /// <summary>Removes a pool whose removal is confirmed. The reply says whether it can be restored.</summary>

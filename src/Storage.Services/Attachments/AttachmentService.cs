@@ -183,6 +183,11 @@ public sealed class AttachmentService(ServiceContext context)
             throw new ServiceException(ErrorCode.Invalid, "--force fences a node and --unfence undoes that: give one");
         }
 
+        if (request.Force)
+        {
+            await caller.BeforeFenceAsync(context.Store, name, node, cancellation);
+        }
+
         VolumeAttacher attacher = context.Store.Attacher;
         DetachOutcome outcome =
             !request.Force ? await attacher.DetachAsync(name, node, cancellation)

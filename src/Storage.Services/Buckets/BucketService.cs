@@ -139,11 +139,15 @@ public sealed class BucketService
             async () =>
             {
                 S3Quota quota = S3Fields.NewQuotaOf(request.Quota) with { MaxBuckets = null };
-                S3Quota before = await _s3.Admin.SetBucketQuotaAsync(
-                    S3Fields.Bucket(request.Bucket),
+                string bucket = S3Fields.Bucket(request.Bucket);
+                await caller.BeforeQuotaAsync(
+                    _s3.Time,
+                    $"bucket {bucket}",
                     quota,
+                    async patience => [await _s3.Buckets.CountAsync(bucket, patience)],
                     cancellation
                 );
+                S3Quota before = await _s3.Admin.SetBucketQuotaAsync(bucket, quota, cancellation);
                 S3QuotaChange change = S3Fields.Change(before, quota);
                 change.Bucket = request.Bucket;
                 return change;

@@ -76,7 +76,12 @@ public sealed class KmsKeyService
     public Task<KmsKey> DisableAsync(DisableKmsKeyRequest request, Caller caller, CancellationToken cancellation) =>
         _s3.RunAsync(
             caller,
-            async () => Describe(await Keys.EnableAsync(Id(request.Id), false, cancellation)),
+            async () =>
+            {
+                string id = Id(request.Id);
+                await caller.BeforeAsync($"no object that is encrypted with the key {id} could be read or written");
+                return Describe(await Keys.EnableAsync(id, false, cancellation));
+            },
             cancellation
         );
 

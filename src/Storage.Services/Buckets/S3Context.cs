@@ -19,6 +19,8 @@ internal sealed class S3Context(ServiceContext context)
     public S3Options Options { get; } = new();
 
     // Two threads may each make one of these. That does no harm: they keep nothing but caches.
+    public TimeProvider Time => context.Time;
+
     public UserStore Users => field ??= new(Client, Options, TimeProvider.System);
 
     public S3Admin Admin => field ??= new(Client, Options, TimeProvider.System);

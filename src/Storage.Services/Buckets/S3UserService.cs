@@ -138,6 +138,7 @@ public sealed class S3UserService
             {
                 string user = S3Fields.User(request.User);
                 string key = S3Fields.Name(request.AccessKey, "an access key");
+                await caller.BeforeAsync($"all requests that are signed with the key {key} would fail");
                 await S3Context.RemoveAsync(request.MustExist, () =>
                     _s3.Admin.RemoveKeyAsync(user, key, cancellation).AsTask()
                 );
@@ -214,7 +215,15 @@ public sealed class S3UserService
             async () =>
             {
                 S3Quota quota = S3Fields.NewQuotaOf(request.Quota);
-                S3Quota before = await _s3.Admin.SetUserQuotaAsync(S3Fields.User(request.User), quota, cancellation);
+                string user = S3Fields.User(request.User);
+                await caller.BeforeQuotaAsync(
+                    _s3.Time,
+                    $"user {user}",
+                    quota,
+                    patience => _s3.Admin.CountAsync(user, patience).AsTask(),
+                    cancellation
+                );
+                S3Quota before = await _s3.Admin.SetUserQuotaAsync(user, quota, cancellation);
                 S3QuotaChange change = S3Fields.Change(before, quota);
                 change.User = request.User;
                 return change;
@@ -273,10 +282,15 @@ public sealed class S3UserService
         _s3.RunAsync(
             caller,
             async () =>
-                Describe(
-                    await _s3.Admin.SetSuspendedAsync(S3Fields.User(request.User), isSuspended, cancellation),
-                    withSecrets: false
-                ),
+            {
+                string user = S3Fields.User(request.User);
+                if (isSuspended)
+                {
+                    await caller.BeforeAsync($"all requests of {user} and of its IAM users and roles would fail");
+                }
+
+                return Describe(await _s3.Admin.SetSuspendedAsync(user, isSuspended, cancellation), withSecrets: false);
+            },
             cancellation
         );
 

@@ -91,6 +91,7 @@ public sealed class NamespaceService(ServiceContext context)
     public async Task<Namespace> SetAsync(SetNamespaceRequest request, Caller caller, CancellationToken cancellation)
     {
         (string pool, string name) = await RequirePoolAsync(request.Namespace, caller, cancellation);
+        await caller.AnnounceAsync(context.Time, FindExcessAsync, cancellation);
         VolumeNamespace after = await Namespaces.ChangeNamespaceAsync(
             pool,
             name,
@@ -105,6 +106,16 @@ public sealed class NamespaceService(ServiceContext context)
             cancellation
         );
         return await DescribeAsync(after, cancellation);
+
+        async Task<string?> FindExcessAsync(CancellationToken patience)
+        {
+            Namespace now = await GetAsync(new() { Namespace = request.Namespace }, caller, patience);
+            return
+                (request is { HasMaxSize: true, MaxSize: >= 0 } && now.Size > request.MaxSize)
+                || (request is { HasMaxVolumes: true, MaxVolumes: >= 0 } && now.Volumes > request.MaxVolumes)
+                ? $"namespace {pool}/{name} would be above its quota, so no volume could be created or grown in it"
+                : null;
+        }
     }
 
     /// <summary>Removes a namespace.</summary>

@@ -168,7 +168,8 @@ public sealed record GroupFate(PoolInfo Pool, uint Seed, PgId? Source, OsdId[] H
         return (first > lasting ? first : lasting, lasting, places);
     }
 
-    private static Harm StateOf(ClusterMap map, PoolInfo pool, OsdId[] members) =>
+    /// <summary>How a PG serves with some members.</summary>
+    internal static Harm StateOf(ClusterMap map, PoolInfo pool, OsdId[] members) =>
         !map.AreEnough(pool, members) ? Harm.Unavailable
         : members.Length < pool.MinSize ? Harm.ReadOnly
         : members.Length < pool.Size ? Harm.Degraded

@@ -38,8 +38,8 @@ internal static class RehearsalText
             PoolInfo pool in forecast.After.TrashedPools.Where(pool => forecast.Before.FindPool(pool.Id) is not null)
         )
         {
-            yield return $"Pool {pool.Name} would be closed to clients at once. It could be restored from the trash for "
-                + $"{Durations.Rough(KnownSettings.PoolTrashTime.In(forecast.After))}, unless OSDs need its room.";
+            yield return $"Pool {pool.Name} would be closed to clients at once. It could be restored from the trash "
+                + $"for {Durations.Words(KnownSettings.PoolTrashTime.In(forecast.After))}, unless OSDs need its room.";
         }
 
         if (result.Unavailable.Pgs > 0)

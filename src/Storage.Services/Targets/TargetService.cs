@@ -56,6 +56,7 @@ public sealed class TargetService(ServiceContext context)
     {
         VolumeStore store = context.Store;
         VolumeInfo volume = await FindAsync(context, caller, request.Volume, Access.All, cancellation);
+        await caller.BeforeHostsLeaveAsync(store, volume, request.Hosts, cancellation);
         (TargetRecord? before, TargetRecord? after) = await store.Targets.ChangeAsync(
             volume,
             record => record is null || request.Hosts.Count == 0 ? null : Without(record, request, volume.Name),

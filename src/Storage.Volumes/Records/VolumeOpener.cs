@@ -45,7 +45,7 @@ public sealed record VolumeOpener(
     public IEnumerable<IReadOnlyList<string>> Initiators => HasUnlistedNames ? ClientNames.Append([]) : ClientNames;
 
     /// <summary>Whether an iSCSI or NVMe host is among the clients.</summary>
-    internal bool HasAnyHost => UnlistedHosts.Count > 0 || ClientNames.Any(names => names.Any(HostNames.IsOfHost));
+    public bool HasAnyHost => UnlistedHosts.Count > 0 || ClientNames.Any(names => names.Any(HostNames.IsOfHost));
 
     /// <summary>The hashes of the iSCSI and NVMe names that <see cref="ClientNames"/> has no room for.</summary>
     internal IReadOnlyList<ulong> UnlistedHosts { get; init; } = [];

@@ -198,7 +198,7 @@ public sealed class ClusterFixture : IAsyncLifetime
     public string TempFile(string name) => Path.Combine(Folder, name);
 
     private async Task ExpectAsync(string verb, string[] daemons) =>
-        (await StorageAsync(["daemon", verb, .. daemons])).Expect();
+        (await StorageAsync(["daemon", verb, .. daemons, "--yes-i-really-mean-it"])).Expect();
 
     // Who listens on the last of a hundred ports has them all. They lie below those of outgoing connections.
     private static TcpListener ClaimPorts()

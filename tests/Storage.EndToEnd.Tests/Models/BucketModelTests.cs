@@ -126,7 +126,7 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
         await RecountAsync();
         (await cluster.StorageAsync("config", "rm", "global", "tier_time_scale")).Expect();
         (await cluster.StorageAsync("config", "rm", "s3", "s3_lifecycle_day")).Expect();
-        (await cluster.StorageAsync("pool", "rm", TieredPool, "--yes-i-really-mean-it")).Expect();
+        (await cluster.StorageAsync("pool", "rm", TieredPool, "--now", "--yes-i-really-mean-it")).Expect();
     }
 
     // A count is exact while a client writes, and finds that no race and no kill has left the counters wrong.

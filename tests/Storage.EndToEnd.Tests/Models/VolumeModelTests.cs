@@ -121,7 +121,7 @@ public sealed class VolumeModelTests
         await _site.RunAsync($"volume group rm {Group}");
         foreach (string pool in VolumeCommands.Pools)
         {
-            await _site.RunAsync($"pool rm {pool} --yes-i-really-mean-it");
+            await _site.RunAsync($"pool rm {pool} --now --yes-i-really-mean-it");
         }
     }
 

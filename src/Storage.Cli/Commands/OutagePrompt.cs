@@ -1,0 +1,89 @@
+using Google.Protobuf;
+using Storage.Machine;
+using Storage.Nodes.Administration;
+using Storage.Nodes.Processes;
+using Storage.Services;
+
+namespace Storage.Cli.Commands;
+
+/// <summary>Warns on standard error before a command stops clients, and asks if a person is at a terminal. So scripts
+/// keep their output and their exit codes.</summary>
+/// <param name="run">The command.</param>
+internal sealed class OutagePrompt(Invocation run)
+{
+    private readonly HashSet<string> _said = new(StringComparer.Ordinal);
+
+    private OutageCheck Check =>
+        field ??= new OutageCheck(
+            () => run.Admin,
+            (map, cancellation) => ConnectedDaemons.ListSessionsAsync(run.Cluster, map, cancellation),
+            (call, cancellation) => run.CallAsync((services, _) => call(services), cancellation),
+            TimeProvider.System
+        );
+
+    /// <summary>Returns when a request of the admin API may be sent.</summary>
+    /// <exception cref="OperatorException">The operator has said no.</exception>
+    public Task BeforeRequestAsync(string method, IMessage request, CancellationToken cancellation) =>
+        OutageCheck.Judged.Contains(method) ? JudgeAsync(method, request, cancellation) : Task.CompletedTask;
+
+    /// <summary>Only warns of a request that the command will not send without a confirmation.</summary>
+    public async Task WarnOfAsync(string method, IMessage request, CancellationToken cancellation) =>
+        Warn(await Check.OfRequestAsync(method, request, cancellation));
+
+    /// <summary>Returns when daemons of the command's folder may be stopped.</summary>
+    /// <param name="names">The daemons; null for all.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="OperatorException">The operator has said no.</exception>
+    public async Task BeforeStopAsync(string[]? names, CancellationToken cancellation)
+    {
+        // Daemons also have to be stopped at once, and when the monitors do not answer.
+        if (run.IsConfirmed)
+        {
+            return;
+        }
+
+        ClusterFile cluster = run.Cluster;
+        Dictionary<string, string> running = new DaemonControl(cluster)
+            .List()
+            .Where(daemon => daemon.Running && names?.Contains(daemon.Name) != false)
+            .ToDictionary(daemon => daemon.Name, daemon => daemon.Address);
+        string host = NodeFile.TryRead(cluster.Folder)?.Name ?? Environment.MachineName;
+        await AnnounceAsync(await Check.OfStopAsync(running, host, cancellation), cancellation);
+    }
+
+    /// <summary>Warns of what the command has not warned of yet, and asks.</summary>
+    /// <exception cref="OperatorException">The operator has said no.</exception>
+    public async Task AnnounceAsync(Outage outage, CancellationToken cancellation)
+    {
+        if (!Warn(outage) || outage.Effects.Count == 0 || run.IsConfirmed || !HasPerson())
+        {
+            return;
+        }
+
+        string answer = await Task.Run(() => Terminal.Ask("Go on? [y/N] ", echoes: true), cancellation)
+            .WaitAsync(cancellation);
+        if (answer.Trim().ToUpperInvariant() is not ("Y" or "YES"))
+        {
+            throw new OperatorException("the change was not made.");
+        }
+    }
+
+    private static bool HasPerson() =>
+        !Console.IsInputRedirected
+        && !Console.IsOutputRedirected
+        && !Console.IsErrorRedirected
+        && JobControl.IsInForeground();
+
+    private async Task JudgeAsync(string method, IMessage request, CancellationToken cancellation) =>
+        await AnnounceAsync(await Check.OfRequestAsync(method, request, cancellation), cancellation);
+
+    private bool Warn(Outage outage)
+    {
+        lock (_said)
+        {
+            string[] lines = [.. outage.Lines.Where(_said.Add)];
+            Array.ForEach(lines, ServiceCalls.Warn);
+            return lines.Length > 0;
+        }
+    }
+}

@@ -1,0 +1,56 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>Names clients that have volumes open, for the warning before a change.</summary>
+internal static class OpenVolumes
+{
+    private const int MostNamed = 3;
+    private const int PageSize = 512;
+
+    /// <summary>Names the first few in some pools, and reads no further then.</summary>
+    /// <returns>Null if there are none.</returns>
+    public static async Task<string?> NameAsync(
+        VolumeStore store,
+        IEnumerable<PoolInfo> pools,
+        Func<VolumeOpener, bool> isHit,
+        CancellationToken cancellation
+    )
+    {
+        var found = new List<string>();
+        foreach (
+            PoolInfo pool in pools.Where(pool =>
+                !ProtectedPools.IsReserved(store.Client.Map!, pool.Name, pool.Application)
+            )
+        )
+        {
+            for (string? after = ""; after is not null && found.Count <= MostNamed; )
+            {
+                (IReadOnlyList<ListedVolume> volumes, after) = await store.Listing.ReadPageAsync(
+                    pool.Name,
+                    "",
+                    after,
+                    PageSize,
+                    cancellation
+                );
+                found.AddRange(volumes.Select(one => one.Info).OfType<VolumeInfo>().SelectMany(one => Of(one, isHit)));
+            }
+        }
+
+        return Join(found);
+    }
+
+    /// <summary>The same for one volume.</summary>
+    public static string? Name(VolumeInfo volume, Func<VolumeOpener, bool> isHit) => Join([.. Of(volume, isHit)]);
+
+    /// <summary>Joins the first few names; null if there are none.</summary>
+    public static string? Join(IReadOnlyList<string> names) =>
+        names.Count == 0
+            ? null
+            : string.Join("; ", names.Take(MostNamed)) + (names.Count > MostNamed ? "; and more" : "");
+
+    private static IEnumerable<string> Of(VolumeInfo volume, Func<VolumeOpener, bool> isHit) =>
+        volume.Openers.All.Where(isHit).Select(opener => $"volume {volume.Name} is open by {opener.Describe()}");
+}

@@ -1,0 +1,92 @@
+using Storage.Block;
+using Storage.Coding;
+using Storage.S3.Users;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>The warnings of the services' operations that stop clients without changing the cluster map. Each method
+/// returns when the operation may go on.</summary>
+internal static class ServiceOutages
+{
+    /// <summary>Before hosts are taken off a target; no names stand for all.</summary>
+    public static Task BeforeHostsLeaveAsync(
+        this Caller caller,
+        VolumeStore store,
+        VolumeInfo volume,
+        IReadOnlyCollection<string> hosts,
+        CancellationToken cancellation
+    ) =>
+        caller.AnnounceAsync(
+            store.Time,
+            _ =>
+                Task.FromResult(
+                    Tell(
+                        "connected hosts would lose the disk",
+                        OpenVolumes.Name(volume, opener =>
+                            opener.Snapshot == (volume.Snapshot?.Id ?? 0)
+                            && (
+                                hosts.Count == 0
+                                    ? opener.HasAnyHost
+                                    : hosts.Any(host => opener.HasHost(host) || opener.HasHost(host.ToLowerInvariant()))
+                            )
+                        )
+                    )
+                ),
+            cancellation
+        );
+
+    /// <summary>Before a node's clients of a volume are fenced; null stands for all nodes.</summary>
+    public static Task BeforeFenceAsync(
+        this Caller caller,
+        VolumeStore store,
+        VolumeName volume,
+        string? node,
+        CancellationToken cancellation
+    ) =>
+        caller.AnnounceAsync(
+            store.Time,
+            async patience =>
+                Tell(
+                    "guests would get errors from now on",
+                    OpenVolumes.Name(await store.GetAsync(volume, patience), opener =>
+                        node is null
+                        || opener.Initiators.Any(names =>
+                            names.Count == 0 || names.Contains(node, StringComparer.OrdinalIgnoreCase)
+                        )
+                    )
+                ),
+            cancellation
+        );
+
+    /// <summary>Before a user or a bucket gets a quota.</summary>
+    public static Task BeforeQuotaAsync(
+        this Caller caller,
+        TimeProvider time,
+        string subject,
+        S3Quota quota,
+        Func<CancellationToken, Task<IReadOnlyList<S3Usage>>> count,
+        CancellationToken cancellation
+    ) =>
+        caller.AnnounceAsync(
+            time,
+            async patience =>
+            {
+                IReadOnlyList<S3Usage> held = quota is { MaxBytes: null, MaxObjects: null }
+                    ? []
+                    : await count(patience);
+                (long bytes, long objects) = (held.Sum(one => one.Bytes), held.Sum(one => one.Objects));
+                return held.Count > 0 && (bytes >= quota.MaxBytes || objects >= quota.MaxObjects)
+                    ? $"{subject} holds {Amount.Bytes(bytes)} in {Amount.Count(objects)} objects and would be at its "
+                        + "quota, so uploads would fail"
+                    : null;
+            },
+            cancellation
+        );
+
+    /// <summary>Before an operation whose effect needs no search.</summary>
+    public static Task BeforeAsync(this Caller caller, string effect) =>
+        caller.Announce?.Invoke(new Outage([effect])) ?? Task.CompletedTask;
+
+    private static string? Tell(string effect, string? users) => users is null ? null : $"{effect}: {users}";
+}
