@@ -73,6 +73,10 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
                 daemons.Add(evidence);
                 _header.Daemons.Add(evidence.Name);
             }
+            else
+            {
+                _header.Absent.Add(source.Daemon);
+            }
 
             _header.Missing.Add(source.Lacks().Select(lack => $"{source.Daemon.Name}: {lack}"));
         }

@@ -31,12 +31,13 @@ internal sealed record PowerCut(string Host, IReadOnlyList<FoundFault> Crashes, 
             .Where(fault => fault.Kind is FoundKind.Crash or FoundKind.DiskFailure or FoundKind.Stop)
             .ToLookup(fault => fault.Subject);
         HashSet<string> up = [.. incident.Header.Map?.Osds.Where(osd => osd.Up).Select(osd => $"osd.{osd.Id}") ?? []];
+        HashSet<string> amongSilent = OsdsOfSilentMachines(incident.Header);
         List<PowerCut> cuts = [];
         foreach (IGrouping<string, string> host in HostsOf(incident))
         {
             IEnumerable<FoundFault> crashes = host.SelectMany(daemon => ends[daemon])
                 .Where(fault => fault.Kind == FoundKind.Crash);
-            foreach (List<FoundFault> together in Simultaneous(crashes).Where(some => some.Count > 1))
+            foreach (List<FoundFault> together in Simultaneous(crashes).Where(IsMoreThanADaemon))
             {
                 var cut = new PowerCut(host.Key, together, together.Any(crash => began.ContainsKey(crash.Subject)));
                 long time = cut.Start;
@@ -49,10 +50,23 @@ internal sealed record PowerCut(string Host, IReadOnlyList<FoundFault> Crashes, 
 
         return cuts;
 
+        bool IsMoreThanADaemon(List<FoundFault> crashes) =>
+            crashes.Count > 1 || crashes.Exists(crash => amongSilent.Contains(crash.Subject));
+
         bool Runs(string daemon, long time) =>
             (began.TryGetValue(daemon, out long first) ? first <= time : up.Contains(daemon) || ends.Contains(daemon))
             && !ends[daemon].Any(end => end.Start <= time && end.End >= time);
     }
+
+    // Nobody records the death of a gateway or of a monitor. So a host with one OSD shows only one crash, and that its
+    // other daemons did not answer either.
+    private static HashSet<string> OsdsOfSilentMachines(IncidentHeader header) =>
+        [
+            .. header
+                .Absent.GroupBy(daemon => AddressOf(daemon.Web), daemon => daemon.Name)
+                .Where(machine => machine.Key.Length > 0 && machine.Skip(1).Any())
+                .SelectMany(machine => machine),
+        ];
 
     // Runs of crashes that begin close together, and of which none has ended when the last begins.
     private static IEnumerable<List<FoundFault>> Simultaneous(IEnumerable<FoundFault> crashes)
@@ -83,8 +97,8 @@ internal sealed record PowerCut(string Host, IReadOnlyList<FoundFault> Crashes, 
             .DistinctBy(daemon => daemon.Name)
             .ToLookup(daemon => daemon.Host, daemon => daemon.Name);
 
-    private static string HostOf(OsdOutline osd) =>
-        osd.Host.Length > 0 ? osd.Host
-        : NodeAddress.TryParse(osd.Address, out NodeAddress address) ? address.Host
-        : "";
+    private static string HostOf(OsdOutline osd) => osd.Host.Length > 0 ? osd.Host : AddressOf(osd.Address);
+
+    private static string AddressOf(string hostAndPort) =>
+        NodeAddress.TryParse(hostAndPort, out NodeAddress address) ? address.Host : "";
 }

@@ -86,7 +86,7 @@ public static class StoryTeller
             Kind = PowerCutKind,
             Text = cut.HasRecords
                 ? $"lost power, or all its {cut.Crashes.Count} daemons were killed at once"
-                : $"lost power or its network: its {cut.Crashes.Count} OSDs fall silent, and have given no records",
+                : "lost power or its network: its OSDs fall silent, and its daemons have given no records",
         };
 
     private static List<StoryEvent> EventsOf(DaemonEvidence daemon, long saved, bool isComplete)

@@ -43,6 +43,7 @@ public sealed class IncidentCollectorTests : IDisposable
         _delays["osd.0"] = TimeSpan.MaxValue;
         Incident incident = await CollectAsync();
         Assert.Equal(["mon.a"], incident.Header.Daemons);
+        Assert.Equal("osd.0", Assert.Single(incident.Header.Absent).Name);
         Assert.Equal("osd.0: does not answer in time; through mon.a: access denied", incident.Header.Missing[^1]);
     }
 

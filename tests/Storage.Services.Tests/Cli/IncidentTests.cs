@@ -81,6 +81,19 @@ public sealed class IncidentTests
         Assert.Equal(["mon.a"], story.Daemons);
     }
 
+    [Theory]
+    [InlineData("192.0.2.2:80", "power_cut b 30 70")]
+    [InlineData("192.0.2.3:80", "crash osd.1 30 70")]
+    public void AHostWithOneOsdHasLostPowerIfItsGatewayIsSilentToo(string gateway, string expected)
+    {
+        Incident incident = Of(On("a", Daemon("mon.a", Change(30, FlightKind.OsdDown, 1))));
+        incident.Header.Map = new MapOutline();
+        incident.Header.Map.Osds.Add(new OsdOutline { Id = 1, Host = "b" });
+        incident.Header.Absent.Add(new KnownDaemon { Name = "osd.1", Web = "192.0.2.2:81" });
+        incident.Header.Absent.Add(new KnownDaemon { Name = "s3.x", Web = gateway });
+        Assert.Equal([expected], Faults(StoryTeller.Tell(incident, false)));
+    }
+
     [Fact]
     public void ASilenceIsPutDownToThePauseThatExplainsIt()
     {
