@@ -13,7 +13,8 @@ public sealed class WithdrawnSubmitterTests
     [InlineData(null, "was withdrawn")]
     [InlineData("volumes r pool=fast namespace=acme", "has lost the right")]
     [InlineData("volumes rw pool=fast", null)]
-    public void ARunningCopyEndsWhenItsSubmitterLosesTheRight(string? rights, string? reason) =>
+    [InlineData("volumes rw pool=fast", "was withdrawn", true)]
+    public void ARunningCopyEndsWhenItsSubmitterLosesTheRight(string? rights, string? reason, bool isAnother = false) =>
         _world.Run(async () =>
         {
             Caller acme = await _world.Volumes.AddTenantAsync("acme");
@@ -24,16 +25,13 @@ public sealed class WithdrawnSubmitterTests
             Job job = await gateway.Services.Jobs.StartAsync(gateway.Services.Copy, request, acme, default);
             await _world.UntilAsync(async () => (await _world.Volumes.SnapshotsAsync("fast/acme/disk")).Count > 0);
 
-            if (rights is null)
-            {
-                ClusterSecurity before = _world.Volumes.Cluster.Monitor.Map.Security;
-                ClusterSecurity after = before.Without("acme");
-                _world.Volumes.Cluster.Monitor.ChangeNow(increment => increment.Security = after.ChangesSince(before));
-            }
-            else
-            {
-                _world.Volumes.AddCaller("acme", rights);
-            }
+            ClusterSecurity before = _world.Volumes.Cluster.Monitor.Map.Security;
+            ClusterSecurity after = rights is null
+                ? before.Without("acme")
+                : before.With(
+                    new Entity("acme", Capabilities.Parse(rights), ["key"]) { Created = new Epoch(isAnother ? 9u : 0u) }
+                );
+            _world.Volumes.Cluster.Monitor.ChangeNow(increment => increment.Security = after.ChangesSince(before));
 
             await _world.PauseAsync(5 * JobWorld.Quick.Renewal);
             data.SetResult();

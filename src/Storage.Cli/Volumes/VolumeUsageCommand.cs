@@ -62,7 +62,7 @@ internal static class VolumeUsageCommand
         usage.HeldAs switch
         {
             "" => usage.FullName + (usage.Removing ? " (being removed)" : ""),
-            "trash" => $"{usage.HeldFor} (in the trash)",
+            "trash" => $"{usage.HeldFor} (in the trash, id {usage.Id})",
             "removed-parent" => $"{usage.HeldFor} (removed; its clones need it)",
             "parent-copy" => $"{usage.HeldFor} (copy of its former parent)",
             "damaged" => $"{usage.HeldFor} (header unreadable, id {usage.Id})",

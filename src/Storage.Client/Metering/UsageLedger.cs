@@ -26,8 +26,10 @@ public readonly record struct UsageKey(long Hour, string Kind, string Owner, str
     /// there is no such mark. It has no tab and no <c>@</c>.</summary>
     public string? Tenure { get; init; }
 
-    /// <summary>The <see cref="Tenure"/> of a pool, or of a namespace with a serial number other than 0.</summary>
-    public static string TenureOf(long pool, uint serial) =>
+    /// <summary>The <see cref="Tenure"/> of a pool, a namespace or a user of S3.</summary>
+    /// <param name="pool">The pool's id; 0 for a user.</param>
+    /// <param name="serial">The namespace's serial number, or the user's incarnation; 0 if it has none.</param>
+    public static string TenureOf(long pool, long serial) =>
         serial == 0 ? FormattableString.Invariant($"{pool}") : FormattableString.Invariant($"{pool}.{serial:x}");
 
     /// <summary>The hour of a time, counted from 1970.</summary>

@@ -92,7 +92,10 @@ public sealed record Census(
             .Concat(
                 Buckets.Select(one =>
                     Of(
-                        new UsageKey(hour, UsageKey.Bucket, one.Bucket.Owner, one.Bucket.Name),
+                        new UsageKey(hour, UsageKey.Bucket, one.Bucket.Owner, one.Bucket.Name)
+                        {
+                            Tenure = UsageKey.TenureOf(0, one.Bucket.OwnerIncarnation),
+                        },
                         one.Bucket.Created,
                         one.Holds.Bytes,
                         one.Holds.Bytes

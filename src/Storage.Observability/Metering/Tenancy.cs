@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.S3.Users;
 
 namespace Storage.Observability;
 
@@ -25,6 +26,13 @@ internal static class Tenancy
             : 0;
         return serial is null ? null : UsageKey.TenureOf(pool.Id, serial.Value);
     }
+
+    /// <summary>Finds the <see cref="UsageKey.Tenure"/> of a user of S3; null if it does not exist.</summary>
+    public static async Task<string?> FindOfBucketsAsync(
+        OperatorBuckets s3,
+        string user,
+        CancellationToken cancellation
+    ) => await s3.Users.FindAsync(user, cancellation) is { } found ? UsageKey.TenureOf(0, found.Incarnation) : null;
 
     /// <summary>Gives the name under which a bill shows each holder of a name.</summary>
     /// <param name="tenant">The name.</param>

@@ -103,7 +103,9 @@ public static class UsageBill
                 Dictionary<string, string> labels = Tenancy.Label(
                     owner,
                     [.. rows.Select(row => row.Key.Tenure ?? "").Distinct()],
-                    kind == UsageKey.Volume ? await Tenancy.FindOfVolumesAsync(volumes, owner, cancellation) : null
+                    kind == UsageKey.Volume
+                        ? await Tenancy.FindOfVolumesAsync(volumes, owner, cancellation)
+                        : await Tenancy.FindOfBucketsAsync(buckets, owner, cancellation)
                 );
                 return rows.Select(row =>
                         row with

@@ -42,7 +42,10 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
             if (one != default && outcome.Bucket is { } bucket)
             {
                 (UsageKey, string) key = (
-                    new UsageKey(UsageKey.HourOf(now), UsageKey.Bucket, bucket.Owner, bucket.Name),
+                    new UsageKey(UsageKey.HourOf(now), UsageKey.Bucket, bucket.Owner, bucket.Name)
+                    {
+                        Tenure = UsageKey.TenureOf(0, bucket.OwnerIncarnation ?? 0),
+                    },
                     UsageBook.NameOf(bucket)
                 );
                 _fresh[key] = _fresh.GetValueOrDefault(key).Plus(one);

@@ -21,6 +21,9 @@ public sealed record OwnedBucket(string Name, string Owner, DateTimeOffset Creat
     /// <summary>Names its data objects; empty unless the bucket was read from the cluster.</summary>
     public string Id { get; init; } = "";
 
+    /// <summary>The <see cref="S3User.Incarnation"/> of its owner.</summary>
+    public long OwnerIncarnation { get; init; }
+
     /// <summary>In which tier its data should lie.</summary>
     public TierWish Wish { get; init; }
 
@@ -300,6 +303,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         {
             Pool = BucketPools.OwnOf(bucket.Settings) is { } id ? client.Map?.FindPool(id)?.Name ?? $"#{id}" : null,
             Id = bucket.Id,
+            OwnerIncarnation = bucket.OwnerIncarnation ?? 0,
             Wish = client.Map?.TierWishes.Of(new WishSubject(WishKind.Bucket, 0, bucket.Id)) ?? TierWish.Auto,
         };
 

@@ -18,7 +18,7 @@ internal sealed class SubmitterWatch(StoredJob job, ClusterMap began)
             return null;
         }
 
-        if (now.Security.Entities.GetValueOrDefault(name) is not { } after)
+        if (now.Security.Entities.GetValueOrDefault(name) is not { } after || after.Created != before.Created)
         {
             return $"{name} has asked for it, and was withdrawn";
         }

@@ -5,10 +5,12 @@ using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Gateway;
 using Storage.Messaging;
+using Storage.S3.Backend;
 using Storage.S3.Users;
 using Storage.Services;
 using Storage.Services.Tests;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Client;
 using Storage.Volumes;
 using Xunit;
 using static Storage.Services.Tests.TenantCallers;
@@ -213,6 +215,43 @@ public sealed class BillTests
                 await _world.RemoveAsync("fast/acme/db");
             }
         });
+
+    [Fact]
+    public async Task AUserThatIsMadeAgainDoesNotGetTheFormerOnesBill()
+    {
+        var client = new MemoryObjectClient("s3.index", "s3.data");
+        var s3 = new OperatorBuckets(client, TimeProvider.System, NullLogger.Instance);
+        var ledger = new UsageLedger(client, "gateway");
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        foreach (int bytes in (int[])[100, 3])
+        {
+            await s3.Users.RemoveAsync("al", default);
+            S3User user = await s3.Users.CreateAsync("al", "", "", "", default);
+            var key = new UsageKey(UsageKey.HourOf(now), UsageKey.Bucket, "al", "photos");
+            ledger.Add(
+                s3.IndexPool!.Value,
+                key with
+                {
+                    Tenure = UsageKey.TenureOf(0, user.Incarnation),
+                },
+                new(BytesIn: bytes)
+            );
+        }
+
+        await ledger.WriteAsync(default);
+        Assert.Equal(
+            [("al", 3L), ("al (former 1)", 100L)],
+            (
+                await UsageBill.MakeAsync(
+                    client,
+                    DateOnly.FromDateTime(now.UtcDateTime),
+                    BillGrouping.Tenant,
+                    _ => { },
+                    default
+                )
+            ).Select(row => (row.Tenant, row.BytesIn))
+        );
+    }
 
     [Fact]
     public void APoolThatDoesNotAnswerDelaysNoOtherPoolsCounts() =>
