@@ -156,9 +156,12 @@ public sealed class ClusterFixture : IAsyncLifetime
         Task.Delay((int)Math.Clamp(2 * Stopwatch.GetElapsedTime(began).TotalMilliseconds, 100, 2000));
 
     /// <summary>A client of a gateway, without retries: each answer is the one to its request.</summary>
-    public AmazonS3Client S3Client(string address) =>
+    public AmazonS3Client S3Client(string address) => S3Client(address, new BasicAWSCredentials(AccessKey, SecretKey));
+
+    /// <summary>The same with other keys.</summary>
+    public static AmazonS3Client S3Client(string address, AWSCredentials keys) =>
         new(
-            new BasicAWSCredentials(AccessKey, SecretKey),
+            keys,
             new AmazonS3Config
             {
                 ServiceURL = address,

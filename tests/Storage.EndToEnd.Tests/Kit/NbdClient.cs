@@ -21,6 +21,9 @@ public sealed class NbdClient : IDisposable
 
     public ulong Size { get; private set; }
 
+    /// <summary>Hears the bytes that each successful request has sent and received.</summary>
+    public Action<int, int>? Transferred { get; set; }
+
     public static async Task<NbdClient> ConnectAsync(int port, string export)
     {
         NbdClient client = await AskAsync(port, 1, Encoding.UTF8.GetBytes(export)); // NBD_OPT_EXPORT_NAME
@@ -101,6 +104,8 @@ public sealed class NbdClient : IDisposable
         {
             throw new IOException($"NBD error {error} for command {command} at {offset}+{length}");
         }
+
+        Transferred?.Invoke(data?.Length ?? 0, command == 0 ? length : 0);
     }
 
     private async Task<byte[]> ReadAsync(int length)

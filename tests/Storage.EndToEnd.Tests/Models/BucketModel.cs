@@ -51,7 +51,7 @@ internal sealed class ModelVersion(string key, byte[]? content)
 }
 
 /// <summary>The versions that a bucket should have, and their comparison with what two gateways serve.</summary>
-internal sealed class BucketModel(ModelRun run, string name, AmazonS3Client[] gateways)
+internal sealed class BucketModel(ModelRun run, string name, AmazonS3Client[] gateways, Action<Transfers> count)
 {
     public string Name => name;
 
@@ -163,6 +163,7 @@ internal sealed class BucketModel(ModelRun run, string name, AmazonS3Client[] ga
         GetObjectResponse got = await AnyGateway.GetObjectAsync(bucket, version.Key, version.Id);
         using var bytes = new MemoryStream();
         await got.ResponseStream.CopyToAsync(bytes);
+        count(new Transfers(Out: bytes.Length));
         Assert.True(bytes.ToArray().AsSpan().SequenceEqual(version.Content), $"{version} has other bytes in {bucket}");
         GetObjectTaggingResponse tags = await AnyGateway.GetObjectTaggingAsync(
             new GetObjectTaggingRequest

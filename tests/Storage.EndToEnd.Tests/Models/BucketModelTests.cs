@@ -1,5 +1,6 @@
 using System.Net;
 using System.Text.Json;
+using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 using Storage.EndToEnd.Tests.Kit;
@@ -8,11 +9,12 @@ using Xunit.Abstractions;
 namespace Storage.EndToEnd.Tests.Models;
 
 /// <summary>All features of buckets in random combinations, through two real gateways, against a model of their
-/// versions. Requests also run two at once, and a gateway is killed in the middle of one. The source's data moves
-/// between two tiers all the time.</summary>
+/// versions and their bill. Requests also run two at once, and a gateway is killed in the middle of one. The source's
+/// data moves between two tiers all the time.</summary>
 [Collection(ClusterCollection.Name)]
 public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper output)
 {
+    private const string Owner = "model-owner"; // has no other test's buckets on its bill
     private const string Source = "model-source";
     private const string Replica = "model-replica";
     private const string TieredPool = "model-tiered"; // for the source: copies above a code. The replica has one tier
@@ -21,11 +23,13 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
     private const int SmallestPart = 5 << 20;
     private static readonly string[] s_keys = ["a", "a b", "a+b", "a/b", "a/b/c", "b%20", "ü"];
     private readonly ModelRun _run = new("buckets", output);
-    private readonly BucketRequests _requests = new(Source);
     private readonly DateTime _nextWeek = DateTime.UtcNow.Date.AddDays(7);
     private SecondS3Gateway _second = null!;
     private AmazonS3Client[] _gateways = [];
     private BucketModel _model = null!;
+    private BucketRequests _requests = null!;
+    private ModelBill _bill = null!;
+    private BucketAccountSteps _accounts = null!;
     private volatile bool _keepsMoving = true;
     private Task _mover = Task.CompletedTask;
 
@@ -37,10 +41,14 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
     {
         await cluster.WholeAsync();
         using SecondS3Gateway second = _second = await SecondS3Gateway.StartAsync(cluster);
-        using AmazonS3Client one = cluster.S3Client(cluster.S3);
-        using AmazonS3Client other = cluster.S3Client($"http://{second.Address}");
+        AWSCredentials keys = await BucketAccountSteps.MakeKeysAsync(cluster, "s3", "user", "create", Owner);
+        using AmazonS3Client one = ClusterFixture.S3Client(cluster.S3, keys);
+        using AmazonS3Client other = ClusterFixture.S3Client($"http://{second.Address}", keys);
         _gateways = [one, other];
-        _model = new BucketModel(_run, Source, _gateways);
+        _bill = new ModelBill(_run, cluster);
+        _model = new BucketModel(_run, Source, _gateways, Count);
+        _requests = new BucketRequests(Source, Count);
+        _accounts = new BucketAccountSteps(_run, cluster, _model, _bill);
         try
         {
             await RunAsync();
@@ -72,6 +80,8 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
                 new(8, HoldAndDeleteAtOnceAsync),
                 new(1, KillAGatewayAsync),
                 new(1, RecountAsync),
+                new(2, ChangeAccountAsync),
+                new(1, CheckBillAsync, InShortRun: 0),
             ],
             EndAsync
         );
@@ -92,6 +102,7 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
         (await cluster.StorageAsync("s3", "bucket", "set-pool", Source, TieredPool)).Expect();
         await _requests.ReplicateAsync(Gateway, Replica);
         _mover = KeepMovingAsync();
+        await _bill.BeginAsync();
         for (int i = 0; i < 20; i++)
         {
             await PutAsync();
@@ -124,9 +135,20 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
 
         await CheckReplicasAsync();
         await RecountAsync();
+        await CheckBillAsync();
+        await _bill.EndAsync();
         (await cluster.StorageAsync("config", "rm", "global", "tier_time_scale")).Expect();
         (await cluster.StorageAsync("config", "rm", "s3", "s3_lifecycle_day")).Expect();
-        (await cluster.StorageAsync("pool", "rm", TieredPool, "--now", "--yes-i-really-mean-it")).Expect();
+        (
+            await cluster.StorageAsync(
+                "pool",
+                "rm",
+                TieredPool,
+                "--now",
+                "--abandon-dependents",
+                "--yes-i-really-mean-it"
+            )
+        ).Expect();
     }
 
     // A count is exact while a client writes, and finds that no race and no kill has left the counters wrong.
@@ -138,6 +160,25 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
         Assert.Equal(result.GetProperty("objects").GetInt64(), result.GetProperty("counted_objects").GetInt64());
         Assert.Equal(result.GetProperty("bytes").GetInt64(), result.GetProperty("counted_bytes").GetInt64());
     }
+
+    private void Count(Transfers bytes) => _bill.Add(Owner, bytes);
+
+    // Gateways write their counts every ten seconds, and a short run does not wait for that.
+    private async Task CheckBillAsync()
+    {
+        await _bill.CheckSpaceAsync(async () =>
+            new()
+            {
+                [Owner] =
+                    Objects().Sum(one => (long)one.Content!.Length)
+                    + (await _model.ListAsync(Replica, "")).Sum(one => one.Size ?? 0),
+            }
+        );
+        await (_run.IsSoak ? _bill.CheckTransfersAsync() : _bill.ConfirmAsync());
+    }
+
+    private async Task ChangeAccountAsync() =>
+        await _accounts.ComeAndGoAsync(await PickAsync(one => one.Cipher != ObjectCipher.KeyService));
 
     private Task PutAsync() => PutAsync(NewVersion(_run.Pick(s_keys)));
 
@@ -310,7 +351,7 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
     // Removals of versions are not replicated, so the replica would grow for ever.
     private async Task PruneReplicaAsync()
     {
-        var requests = new BucketRequests(Replica);
+        var requests = new BucketRequests(Replica, Count);
         foreach (S3ObjectVersion copy in await _model.ListAsync(Replica, ""))
         {
             if (!_model.Versions.Exists(one => one.Id == copy.VersionId))
@@ -367,7 +408,7 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
     {
         const int Quota = 1 << 20;
         string bucket = _run.Fresh("model-quota-");
-        var requests = new BucketRequests(bucket);
+        var requests = new BucketRequests(bucket, Count);
         AmazonS3Client gateway = Gateway;
         await gateway.PutBucketAsync(bucket);
         (await cluster.StorageAsync("s3", "quota", "--bucket", bucket, "--max-size", $"{Quota}")).Expect();
@@ -441,11 +482,14 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
 
     private async Task KillAGatewayAsync()
     {
+        await (_run.IsSoak ? _bill.CheckTransfersAsync() : Task.CompletedTask);
         var version = new ModelVersion(_run.Pick(s_keys), _run.Bytes(_run.Pick(1000, 100_000, SmallestPart)));
         Task<HttpStatusCode?> answer = BucketModel.StatusAsync(_requests.PutAsync(_gateways[1], version));
         await Task.WhenAny(answer, Task.Delay(_run.Random.Next(20)));
         await _second.KillAndStartAsync();
         _run.Note($"a gateway was killed over {version}: {await answer}");
+        Count(new Transfers(In: await answer == HttpStatusCode.OK ? 0 : version.Content!.Length));
+        _bill.Doubt(Owner);
         await (await answer == HttpStatusCode.OK ? _model.AddAsync([version]) : _model.AddAsync([], unsure: version));
     }
 

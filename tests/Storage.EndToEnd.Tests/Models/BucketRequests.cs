@@ -4,7 +4,7 @@ using Amazon.S3.Model;
 namespace Storage.EndToEnd.Tests.Models;
 
 /// <summary>The requests that make and change the model's versions in one bucket.</summary>
-internal sealed class BucketRequests(string bucket)
+internal sealed class BucketRequests(string bucket, Action<Transfers> count)
 {
     public async Task PutAsync(AmazonS3Client gateway, ModelVersion version, bool onlyIfAbsent = false)
     {
@@ -21,6 +21,7 @@ internal sealed class BucketRequests(string bucket)
             IfNoneMatch = onlyIfAbsent ? "*" : null,
         };
         version.Id = (await gateway.PutObjectAsync(request)).VersionId;
+        count(new Transfers(In: version.Content!.Length));
     }
 
     /// <summary>Copies a version with its tag.</summary>
@@ -68,7 +69,9 @@ internal sealed class BucketRequests(string bucket)
             PartNumber = number,
             InputStream = new MemoryStream(data),
         };
-        return new PartETag(number, (await gateway.UploadPartAsync(request)).ETag);
+        var part = new PartETag(number, (await gateway.UploadPartAsync(request)).ETag);
+        count(new Transfers(In: data.Length));
+        return part;
     }
 
     public async Task<PartETag> CopyPartAsync(

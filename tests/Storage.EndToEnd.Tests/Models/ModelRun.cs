@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Text.RegularExpressions;
 using Storage.EndToEnd.Tests.Kit;
 using Xunit.Abstractions;
 
@@ -8,7 +9,8 @@ namespace Storage.EndToEnd.Tests.Models;
 /// <summary>
 /// One seeded run of a model test. Without settings it takes most kinds of step once, in an order that its seed picks.
 /// <c>tests/soak models</c> sets <c>STORAGE_MODEL_MINUTES</c> and <c>STORAGE_MODEL_SEED</c>; steps are then drawn by
-/// their weights until the time is over. A seed repeats the choices, but not where a kill hits or who wins a race.
+/// their weights until the time is over. <c>STORAGE_MODEL_STEPS</c> is a pattern for the only steps to take.
+/// A seed repeats the choices, but not where a kill hits or who wins a race.
 /// </summary>
 internal sealed class ModelRun
 {
@@ -30,6 +32,8 @@ internal sealed class ModelRun
             ? Path.Combine(folder, $"{name}.log")
             : null;
     }
+
+    public string Name => _name;
 
     public Random Random { get; }
 
@@ -116,9 +120,12 @@ internal sealed class ModelRun
 
     private IEnumerable<ModelStep> Draw(ModelStep[] steps)
     {
+        string wanted = Environment.GetEnvironmentVariable("STORAGE_MODEL_STEPS") ?? "";
         ModelStep[] deck =
         [
-            .. steps.SelectMany(step => Enumerable.Repeat(step, IsSoak ? step.Weight : step.InShortRun)),
+            .. steps
+                .Where(step => Regex.IsMatch(step.Run.Method.Name, wanted))
+                .SelectMany(step => Enumerable.Repeat(step, IsSoak ? step.Weight : step.InShortRun)),
         ];
         do
         {

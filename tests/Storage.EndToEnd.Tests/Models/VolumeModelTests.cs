@@ -5,7 +5,8 @@ using Xunit.Abstractions;
 namespace Storage.EndToEnd.Tests.Models;
 
 /// <summary>All features of volumes in random combinations, through the real commands and gateways, against a model of
-/// their bytes. Commands also run two at once, and are killed. In a soak, one pool is converted all the time.</summary>
+/// their bytes and their bill. Commands also run two at once, and are killed. In a soak, one pool is converted all the
+/// time.</summary>
 [Collection(ClusterCollection.Name)]
 public sealed class VolumeModelTests
 {
@@ -18,6 +19,8 @@ public sealed class VolumeModelTests
     private readonly VolumeSite _site;
     private readonly VolumeChecker _checker;
     private readonly VolumeCommands _commands;
+    private readonly ModelBill _bill;
+    private VolumeTenantSteps _tenants = null!;
     private VolumeMirrorSteps _mirrors = null!;
     private (string Snapshot, HashSet<object> Members)? _groupSnapshot;
     private (string Source, string Snapshot, string Target, VolumeState State)? _lastDiff;
@@ -28,7 +31,8 @@ public sealed class VolumeModelTests
         _cluster = cluster;
         _run = new ModelRun("volumes", output);
         _folder = Directory.CreateDirectory(cluster.TempFile("model")).FullName;
-        _site = new VolumeSite(_run, cluster.Root, cluster.Data, cluster.NbdPort);
+        _bill = new ModelBill(_run, cluster);
+        _site = new VolumeSite(_run, cluster.Root, cluster.Data, cluster.NbdPort) { Bill = _bill };
         _checker = new VolumeChecker(_run, _site);
         _commands = new VolumeCommands(_run, _folder);
     }
@@ -52,6 +56,8 @@ public sealed class VolumeModelTests
         );
         var away = new VolumeSite(_run, _cluster.Root, other.Data, other.NbdPort);
         _mirrors = new VolumeMirrorSteps(_run, _checker, _site, away);
+        var dashboard = new Uri($"http://127.0.0.1:{_cluster.PortBase + 15}");
+        using VolumeTenantSteps tenants = _tenants = new VolumeTenantSteps(_run, _checker, _site, _commands, dashboard);
         await using var conversions = new PoolConversions(_site, VolumeCommands.Pools[1]);
         await _run.RunAsync(
             () => BeginAsync(away, conversions),
@@ -79,6 +85,8 @@ public sealed class VolumeModelTests
                 new(8, TwoAtOnceAsync),
                 new(1, KillTheGatewayAsync),
                 new(1, StartOverAsync),
+                new(2, ChangeTenantAsync),
+                new(2, CheckBillAsync, InShortRun: 0),
             ],
             () => EndAsync(conversions)
         );
@@ -105,7 +113,7 @@ public sealed class VolumeModelTests
         );
         using AmazonS3Client s3 = _cluster.S3Client(_cluster.S3);
         await s3.PutBucketAsync("model-backups");
-        await _mirrors.PairAsync();
+        await Task.WhenAll(_mirrors.PairAsync(), _bill.BeginAsync());
         string first = _commands.NewName();
         await _checker.RunAsync(_commands.Create(first, isEncrypted: false));
         await WriteAsync(first);
@@ -119,6 +127,8 @@ public sealed class VolumeModelTests
         await conversions.StopAsync();
         await _site.RunAsync("mirror peer rm model-away");
         await _site.RunAsync($"volume group rm {Group}");
+        await Task.WhenAll(_tenants.EndAsync(), _bill.EndAsync());
+        await _bill.CheckTransfersAsync();
         foreach (string pool in VolumeCommands.Pools)
         {
             await _site.RunAsync($"pool rm {pool} --now --yes-i-really-mean-it");
@@ -440,6 +450,18 @@ public sealed class VolumeModelTests
         }
     }
 
+    private async Task ChangeTenantAsync()
+    {
+        string name = await PickAsync();
+        await _tenants.ComeAndGoAsync(name, await PickSnapshotAsync(name));
+    }
+
+    private async Task CheckBillAsync()
+    {
+        await _tenants.CheckBillAsync();
+        await _bill.CheckTransfersAsync();
+    }
+
     private async Task KillTheGatewayAsync()
     {
         string name = await PickAsync();
@@ -451,6 +473,7 @@ public sealed class VolumeModelTests
         }
 
         await _site.RunAsync("daemon start nbd.0");
+        await _bill.ForgiveAsync();
         foreach (string other in World.Volumes.Keys.Where(one => one == name || World.Volumes[one].HasCache))
         {
             await _site.RunAsync($"volume disconnect {other}");

@@ -8,11 +8,18 @@ internal sealed class VolumeSite(ModelRun run, string root, string data, int nbd
 {
     private const int LongestRead = 4 << 20;
 
-    /// <summary>Runs a command, and kills it if it still runs after <paramref name="killAfter"/>.</summary>
+    /// <summary>Hears of what guests transfer; null if this site's bill is not checked.</summary>
+    public ModelBill? Bill { get; init; }
+
+    /// <summary>Notes a guest's request for the bill of a volume's pool or namespace.</summary>
+    public void Count(string volume, Transfers bytes) => Bill?.Add(volume[..volume.LastIndexOf('/')], bytes);
+
+    /// <summary>Runs a command, and kills it if it still runs after <paramref name="killAfter"/>. A tab stands for a
+    /// space within a word.</summary>
     public async Task<Tool.Result> TryAsync(string line, TimeSpan? killAfter = null)
     {
         string program = Path.Combine(root, "cluster/storage");
-        string[] words = ["--data", data, .. line.Split(' ')];
+        string[] words = ["--data", data, .. line.Split(' ').Select(word => word.Replace('\t', ' '))];
         Tool.Result result = await (
             killAfter is { } delay ? Tool.RunAndKillAsync(delay, program, words) : Tool.RunAsync(program, words)
         );
@@ -32,14 +39,16 @@ internal sealed class VolumeSite(ModelRun run, string root, string data, int nbd
     public async Task<JsonNode> JsonAsync(string line) => JsonNode.Parse(await RunAsync(line + " --json"))!;
 
     /// <summary>Connects a guest to a volume or a snapshot, after giving the gateway one of its passphrases.</summary>
-    public Task<NbdClient> ConnectAsync(string export, VolumeImage image)
+    public async Task<NbdClient> ConnectAsync(string export, VolumeImage image)
     {
         if (image.IsEncrypted)
         {
             GiveKey(export.Split('@')[0], run.Pick(image.Passphrases));
         }
 
-        return NbdClient.ConnectAsync(nbdPort, export);
+        NbdClient guest = await NbdClient.ConnectAsync(nbdPort, export);
+        guest.Transferred = (sent, received) => Count(export, new Transfers(sent, received));
+        return guest;
     }
 
     /// <summary>The gateway's reason for refusing a guest; fails if it admits the guest.</summary>

@@ -87,7 +87,7 @@ internal sealed class VolumeTargetSteps(ModelRun run, VolumeChecker checker, Vol
             Assert.Equal(bytes.Length / host.BlockSize, host.BlockCount);
             for (int left = 12; left > 0; left--)
             {
-                await ChangeAsync(host, bytes, image.IsEncrypted);
+                site.Count(name, await ChangeAsync(host, bytes, image.IsEncrypted));
             }
 
             return true;
@@ -96,7 +96,7 @@ internal sealed class VolumeTargetSteps(ModelRun run, VolumeChecker checker, Vol
     }
 
     // Reads a range, and then writes it, deallocates it, or compares and writes its first block.
-    private async Task ChangeAsync(NvmeHost host, byte[] bytes, bool isEncrypted)
+    private async Task<Transfers> ChangeAsync(NvmeHost host, byte[] bytes, bool isEncrypted)
     {
         string kind = run.Pick("write", "write", "deallocate", "swap");
         int block = run.Random.Next((int)host.BlockCount);
@@ -113,7 +113,7 @@ internal sealed class VolumeTargetSteps(ModelRun run, VolumeChecker checker, Vol
             int first = (at + unit - 1) / unit * unit;
             await DeallocateAsync(host, block, blocks);
             bytes.AsSpan(Math.Min(first, bytes.Length), Math.Max(0, (at + length) / unit * unit - first)).Clear();
-            return;
+            return new Transfers(Out: length);
         }
 
         byte[] written = run.Bytes(length);
@@ -121,11 +121,12 @@ internal sealed class VolumeTargetSteps(ModelRun run, VolumeChecker checker, Vol
         if (kind == "write")
         {
             ExpectOk(await host.WriteAsync(block, written));
-            return;
+            return new Transfers(length, length);
         }
 
         ExpectOk((await host.CompareAndWriteAsync(block, before, written)).Write);
         (NvmeCompletion again, _) = await host.CompareAndWriteAsync(block, before, run.Bytes(length));
         Assert.Equal(NvmeStatus.CompareFailure, again.Status);
+        return new Transfers(length, length);
     }
 }
