@@ -323,7 +323,7 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
             process is { Pid: null } ? "it does not run" : "the address of its web server is not known";
 
         /// <summary>What the incident lacks of this daemon, each with the reason.</summary>
-        public IEnumerable<string> Lacks() =>
-            Evidence is { } some && (some.Answered || !some.Records.IsEmpty) ? some.Problems : [Problem];
+        public string[] Lacks() =>
+            Evidence is { } some && (some.Answered || !some.Records.IsEmpty) ? [.. some.Problems] : [Problem];
     }
 }

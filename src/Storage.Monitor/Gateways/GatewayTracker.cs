@@ -164,9 +164,9 @@ internal sealed class GatewayTracker(MapLeader leader)
     private static (EventLevel Level, string Text)? Describe(GatewayRecord? before, GatewayRecord? after) =>
         after switch
         {
-            not null when IsRestart(before, after) => (EventLevel.Info, $"gateway {after.Name} has started again"),
-            _ when before?.State == after?.State => null,
-            null => (EventLevel.Info, $"gateway {before!.Name} is forgotten"),
+            null => before is null ? null : (EventLevel.Info, $"gateway {before.Name} is forgotten"),
+            _ when IsRestart(before, after) => (EventLevel.Info, $"gateway {after.Name} has started again"),
+            _ when before?.State == after.State => null,
             { State: GatewayState.Up } => (EventLevel.Info, $"gateway {after.Name} is up at {after.Address}"),
             { State: GatewayState.Down } => (EventLevel.Warn, $"gateway {after.Name} is down: it does not report"),
             _ => (EventLevel.Info, $"gateway {after.Name} was stopped"),

@@ -1,6 +1,7 @@
 using System.Collections.Frozen;
 using Google.Protobuf;
 using Storage.Cluster;
+using Storage.Gateway;
 using Storage.Rpc.Admin;
 using MonitorClient = Storage.Rpc.Admin.Monitor.MonitorClient;
 using PoolInfo = Storage.Cluster.PoolInfo;
@@ -82,7 +83,7 @@ public sealed class OutageCheck(
                 async (found, patience) =>
                 {
                     // Daemons are also stopped when the monitors are gone, and then even making their client may wait.
-                    MonitorClient client = await Task.Run(admin, patience);
+                    MonitorClient client = await CpuWorker.ThreadPool.RunAsync(admin);
                     ClusterFiguresReply figures = await ClusterFigureReader.ReadAsync(client, patience);
                     MonStatusReply monitors = await client.MonStatusAsync(new(), cancellationToken: patience);
                     OutageForecast? made = await JudgeAsync(
@@ -97,7 +98,7 @@ public sealed class OutageCheck(
 
     // Placing the PGs of a large cluster takes long, and must not keep the caller from giving up.
     private static Task<OutageForecast?> JudgeAsync(Func<OutageForecast?> make, Action<string> found) =>
-        Task.Run(() =>
+        CpuWorker.ThreadPool.RunAsync(() =>
         {
             OutageForecast? forecast = make();
             forecast?.Describe().ToList().ForEach(found);

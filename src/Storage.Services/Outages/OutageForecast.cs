@@ -98,7 +98,7 @@ internal sealed class OutageForecast
             select name;
     }
 
-    private IEnumerable<string> DescribeGroups()
+    private string[] DescribeGroups()
     {
         string[] stopped =
         [

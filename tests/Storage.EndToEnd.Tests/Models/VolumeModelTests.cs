@@ -8,7 +8,7 @@ namespace Storage.EndToEnd.Tests.Models;
 /// their bytes and their bill. Commands also run two at once, and are killed. In a soak, one pool is converted all the
 /// time.</summary>
 [Collection(ClusterCollection.Name)]
-public sealed class VolumeModelTests
+public sealed class VolumeModelTests : IDisposable
 {
     private const int MostVolumes = 5;
     private const int MostSnapshots = 3;
@@ -41,6 +41,8 @@ public sealed class VolumeModelTests
 
     private string Store => $"--bucket model-backups --endpoint {_cluster.S3} --credentials {_folder}/credentials";
 
+    public void Dispose() => _tenants?.Dispose();
+
     [Trait("Length", "long")]
     [Fact]
     public async Task VolumesHoldWhatTheModelSaysThroughRacesAndKills()
@@ -57,7 +59,7 @@ public sealed class VolumeModelTests
         var away = new VolumeSite(_run, _cluster.Root, other.Data, other.NbdPort);
         _mirrors = new VolumeMirrorSteps(_run, _checker, _site, away);
         var dashboard = new Uri($"http://127.0.0.1:{_cluster.PortBase + 15}");
-        using VolumeTenantSteps tenants = _tenants = new VolumeTenantSteps(_run, _checker, _site, _commands, dashboard);
+        _tenants = new VolumeTenantSteps(_run, _checker, _site, _commands, dashboard);
         await using var conversions = new PoolConversions(_site, VolumeCommands.Pools[1]);
         await _run.RunAsync(
             () => BeginAsync(away, conversions),

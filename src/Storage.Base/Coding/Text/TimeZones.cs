@@ -39,11 +39,11 @@ public static class TimeZones
         }
         catch (Exception e) when (e is TimeZoneNotFoundException or InvalidTimeZoneException or SecurityException)
         {
-            IReadOnlyList<TimeZoneInfo> known = TimeZoneInfo.GetSystemTimeZones(skipSorting: true);
+            TimeZoneInfo[] known = [.. TimeZoneInfo.GetSystemTimeZones(skipSorting: true)];
             return known.FirstOrDefault(zone => zone.Id.Equals(name, StringComparison.OrdinalIgnoreCase))
                 ?? throw new OperatorException(
                     $"{Environment.MachineName} does not know the time zone {TypedNumber.Quote(text)}: "
-                        + (known.Count > 1 ? $"{Advice}, or update" : "install")
+                        + (known.Length > 1 ? $"{Advice}, or update" : "install")
                         + " its package tzdata.",
                     e
                 );

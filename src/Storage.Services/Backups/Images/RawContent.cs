@@ -38,9 +38,7 @@ internal sealed class RawContent(string name, ReadOnlyMemory<byte> head, int unp
 
     /// <summary>The refusal of a VHD without its footer.</summary>
     public OperatorException LacksFooter() =>
-        new(
-            $"{name} lacks the footer of a vhd image, so it is incomplete or no vhd: fetch it again. {AsItIs}"
-        );
+        new($"{name} lacks the footer of a vhd image, so it is incomplete or no vhd: fetch it again. {AsItIs}");
 
     /// <summary>Refuses what is no disk.</summary>
     /// <param name="warn">Told if it looks like a disk although its name promises something else.</param>
