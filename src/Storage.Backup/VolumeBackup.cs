@@ -21,8 +21,9 @@ public sealed record BackupName(string Volume, DateTimeOffset Time, uint Session
     public static string TimeText(DateTimeOffset time) =>
         time.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture);
 
+    /// <summary>Reads a <see cref="Key"/>.</summary>
     /// <returns>Null if it is no backup's name.</returns>
-    internal static BackupName? Parse(string key)
+    public static BackupName? Parse(string key)
     {
         int end = key.LastIndexOf('/');
         int dash = key.LastIndexOf('-');

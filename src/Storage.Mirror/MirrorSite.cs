@@ -25,6 +25,10 @@ public sealed record MirrorSite(
     /// <summary>Hears which share of a long step is done.</summary>
     public Action<double>? Progress { get; init; }
 
+    /// <summary>Notes that a volume is about to lose its pool's mirror at its own request, so that health misses the
+    /// mirror if the volume lives on. A site without it grants no such request.</summary>
+    public Func<VolumeStore, VolumeInfo, MirrorRecord, CancellationToken, Task>? NoteRelease { get; init; }
+
     /// <summary>A new store of this site's volumes.</summary>
     public VolumeStore Volumes => new(Client, Time, Random, Authority) { LockTimes = Times };
 

@@ -14,7 +14,10 @@ public static class PoolMirrors
     private const string Member = "member";
 
     private static readonly KeyValuePair<string, string> s_leftOut = new("mirror", "off");
-    private static readonly TimeSpan s_leave = TimeSpan.FromMinutes(15);
+    private static readonly TimeSpan s_leave = TimeSpan.FromMinutes(10);
+
+    // Any tenant can write the note, so a later time counts for nothing. The driver's clock may be ahead.
+    private static readonly TimeSpan s_longestLeave = TimeSpan.FromMinutes(15);
 
     /// <summary>Asks the monitors to end the mirror that a volume has from its pool, so that it can be removed. This
     /// needs only the right to write the volume. The other site keeps its copy.</summary>
@@ -69,7 +72,8 @@ public static class PoolMirrors
             }
         }
 
-        foreach (MirrorRecord mirror in (await site.Mirrors.ListAsync(cancellation)).Values)
+        // A deletion waits for this round, so many are read at once.
+        await VolumeListing.EachAsync((await site.Mirrors.ListAsync(cancellation)).Values, async mirror =>
         {
             try
             {
@@ -79,7 +83,9 @@ public static class PoolMirrors
             {
                 problem ??= $"the mirror of volume {mirror.Name} cannot follow its note {PoolNote}: {e.Message}";
             }
-        }
+
+            return mirror;
+        });
 
         if (problem is not null)
         {
@@ -127,6 +133,7 @@ public static class PoolMirrors
         || (
             long.TryParse(note, NumberStyles.None, CultureInfo.InvariantCulture, out long until)
             && site.Time.GetUtcNow().ToUnixTimeSeconds() < until
+            && until <= (site.Time.GetUtcNow() + s_longestLeave).ToUnixTimeSeconds()
         );
 
     // A mirror with another plan than the pool's is an operator's own, and only an operator ends it.
@@ -152,7 +159,11 @@ public static class PoolMirrors
         string? note = await store.Metadata.FindAsync(volume, PoolNote, cancellation);
         if (mirror.Plan == plan && IsLeaving(site, volume, note))
         {
-            await new MirrorAdmin(site, cancellation).ReleaseAsync(mirror.Name, plan);
+            if (site.NoteRelease is { } noteRelease)
+            {
+                await noteRelease(store, volume, mirror, cancellation);
+                await new MirrorAdmin(site, cancellation).ReleaseAsync(mirror.Name, plan);
+            }
         }
         else if (
             (mirror.Plan == plan ? Member : null) is var wanted

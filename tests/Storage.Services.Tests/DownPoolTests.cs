@@ -84,6 +84,36 @@ public sealed class DownPoolTests : IDisposable
         });
 
     [Fact]
+    public void ALapseIsStillReportedWhileItsPoolIsSilent() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("slow/disk", 1);
+            await _services.Schedules.CreateAsync(
+                new()
+                {
+                    Schedule = "often",
+                    Volume = "slow/disk",
+                    EverySeconds = 60,
+                    Keep = new() { Last = 1 },
+                },
+                Caller.Self,
+                default
+            );
+            await _world.Volumes.RemoveAsync("slow/disk");
+            await _world.CreateAsync("slow/disk", 1);
+            string lapse = Assert.Single(await _services.Protection.SurveyAsync(default));
+            _client.Down.Add("slow");
+            Assert.Equal([lapse], await _services.Protection.SurveyAsync(default));
+            Assert.Equal([lapse], await _services.Protection.SurveyAsync(default));
+
+            _client.Down.Clear();
+            _client.Recover();
+            await _world.Volumes.RemoveAsync("slow/disk");
+            await _world.PauseAsync(TimeSpan.FromMinutes(1));
+            Assert.Empty(await _services.Protection.SurveyAsync(default));
+        });
+
+    [Fact]
     public void ListsHaveWhatTheyCanReadAndNameTheRestAfterOneWait() =>
         _world.Run(async () =>
         {

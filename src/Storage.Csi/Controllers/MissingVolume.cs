@@ -15,9 +15,32 @@ internal static class MissingVolume
     /// <summary>Follows the moves of a volume that was not found.</summary>
     /// <returns>The places that it has left.</returns>
     /// <exception cref="RpcException">It may still exist.</exception>
-    public static async Task<List<VolumePlace>> ConfirmAsync(ControllerCall call, VolumeId id)
+    public static async Task<List<VolumePlace>> ConfirmAsync(ControllerCall call, VolumeId id) =>
+        (await FollowAsync(call, id)).Left;
+
+    /// <summary>Keeps a volume that was not found from counting as deleted while it may come back with its pool.
+    /// </summary>
+    /// <exception cref="RpcException">Its last known place is in a pool in the trash.</exception>
+    public static async Task RefuseTrashedPoolAsync(ControllerCall call, VolumeId id)
+    {
+        if (
+            call.Store.Client.Map!.TrashedPools.ToArray() is [_, ..] trashed
+            && (await FollowAsync(call, id)).Last is { } last
+            && Array.Find(trashed, pool => pool.Id == last.PoolId) is { } home
+            && await call.Store.Lookup.FindAsync(id.Uuid, call.Cancellation) is null
+        )
+        {
+            throw CsiErrors.Precondition(
+                $"volume {id} may come back with pool {home.Name}, which is in the trash: repeat this call when the "
+                    + "pool has been restored or purged ('storage pool trash ls' says when it expires)"
+            );
+        }
+    }
+
+    private static async Task<(List<VolumePlace> Left, VolumePlace? Last)> FollowAsync(ControllerCall call, VolumeId id)
     {
         List<VolumePlace> left = [];
+        VolumePlace? last = null;
         VolumePlace? place = VolumeUuid.OriginOf(id.Uuid);
         while (place is not null && left.Count < MostMoves)
         {
@@ -37,10 +60,10 @@ internal static class MissingVolume
                 ? await new DriverVolumes(call.Store).FindTraceAsync(place, call.Cancellation)
                 : header.MovedTo;
             left.AddRange(next is null ? [] : [place]);
-            place = next;
+            (last, place) = (place, next);
         }
 
-        return left;
+        return (left, last);
     }
 
     private static async Task<VolumeInfo?> ReadAsync(ControllerCall call, VolumeId id, VolumePlace place)

@@ -26,10 +26,16 @@ internal sealed class VolumeDeleter(ControllerCall call)
     }
 
     /// <summary>Deletes a volume; succeeds if there is none.</summary>
-    /// <exception cref="RpcException">It is attached, or has a target or a mirror of its own.</exception>
+    /// <exception cref="RpcException">It is attached, or has a target or a mirror of its own, or its pool is in
+    /// the trash.</exception>
     public async Task DeleteAsync(VolumeId id)
     {
-        if (await call.FindAsync(id) is { } volume && !StoredNames.IsDeleted(volume))
+        VolumeInfo? volume = await call.FindAsync(id);
+        if (volume is null)
+        {
+            await MissingVolume.RefuseTrashedPoolAsync(call, id);
+        }
+        else if (!StoredNames.IsDeleted(volume))
         {
             RefuseInUse(volume);
             volume = await LeaveMirrorAsync(volume);
@@ -221,7 +227,7 @@ internal sealed class VolumeDeleter(ControllerCall call)
 
         try
         {
-            await call.Services.Volumes.RemoveAsync(request, call.Caller, call.Cancellation);
+            await call.Services.Volumes.RemoveClaimAsync(request, call.Caller, call.Cancellation);
             if (volume.Place != VolumeUuid.OriginOf(volume.Uuid))
             {
                 await CollectAsync(new VolumeId(volume.Uuid)); // the traces of its moves

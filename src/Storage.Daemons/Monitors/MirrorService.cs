@@ -124,7 +124,7 @@ internal sealed class MirrorService(ClusterObserver view, MonitorDaemon daemon) 
     private async Task LeadAsync(MirrorSite site)
     {
         using var term = CancellationTokenSource.CreateLinkedTokenSource(_ending.Token);
-        var agent = new MirrorAgent(site, Describe);
+        var agent = new MirrorAgent(site with { NoteRelease = ProtectionService.NoteReleaseAsync }, Describe);
         Task running = agent.RunAsync(term.Token);
         while (
             daemon.IsLeader

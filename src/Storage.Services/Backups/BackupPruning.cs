@@ -11,7 +11,8 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
     private readonly ExpiredBackups _expired = new(repository);
 
     /// <summary>Removes those backups of some volumes that no rule keeps, and returns their names. The rules count the
-    /// backups of tenants apart, or a tenant could push an operator's out by making many.</summary>
+    /// backups of tenants apart, or a tenant could push an operator's out by making many. A tenant's rules also leave
+    /// the backups of release 1.4 alone, since any of them may be an operator's.</summary>
     public async Task<List<string>> ExpireAsync(IEnumerable<string> volumes, Retention rules)
     {
         var removed = new List<string>();
@@ -24,11 +25,21 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
             }
 
             List<(BackupName Name, VolumeBackup? Content)> read = await ReadAsync(all, static (_, _) => { });
+            if (
+                !access.Rights.IsOperator
+                && read.Exists(backup => backup.Content is { ByOperator: null } old && !BackupAccess.IsOperators(old))
+            )
+            {
+                access.Caller.Warn(
+                    $"the backups of {volume} that release 1.4 or an older one has made may be an operator's, so your "
+                        + "rules leave them alone; remove your own by their names"
+                );
+            }
+
             foreach (
                 var apart in access.Rights.IsOperator
                     ? read.GroupBy(backup => backup.Content?.ByOperator is false)
-                    : read.Where(backup => backup.Content is { } known && !BackupAccess.IsOperators(known))
-                        .GroupBy(_ => true)
+                    : read.Where(backup => backup.Content?.ByOperator is false).GroupBy(_ => true)
             )
             {
                 removed.AddRange(await RemoveExpiredAsync(apart, rules));

@@ -25,6 +25,15 @@ internal sealed class BackupSource(
     /// <summary>The <see cref="Identity"/> of a backup.</summary>
     public static string IdentityOf(Repository repository, BackupName name) => $"{repository.Id} {name.Key}";
 
+    /// <summary>Whether a volume was restored from a backup of the name that it has now.</summary>
+    public static async Task<bool> HasReplacedItsOriginalAsync(
+        VolumeStore store,
+        VolumeInfo volume,
+        CancellationToken cancellation
+    ) =>
+        (await ImportRecord.FindOriginAsync(store, volume, cancellation))?.Split(' ', 2) is [_, string key]
+        && BackupName.Parse(key)?.Volume == volume.Name.ToString();
+
     public Task ReadAsync(long start, Func<long, ReadOnlyMemory<byte>, Task> take, CancellationToken cancellation)
     {
         var loop = new LoopCalls();

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts.Records;
+using Storage.Mirror;
 using Storage.Volumes;
 
 namespace Storage.Services;
@@ -15,12 +16,35 @@ internal sealed record Cover(long Home, CoverRecord Record, byte[]? Bytes = null
 {
     public const string OfMirror = "mirror";
 
+    /// <summary>Stands before the tag of a mirror that has ended at its volume's request, not at an operator's.
+    /// </summary>
+    public const string Released = "released-";
+
+    /// <summary>The tag of the mirror, if this is the memory of its release.</summary>
+    public string? ReleasedTag =>
+        Record.Tag.StartsWith(Released, StringComparison.Ordinal) ? Record.Tag[Released.Length..] : null;
+
     public VolumePlace Place => new(Record.PoolId, Record.VolumeId);
 
     public string Key =>
         string.Create(
             CultureInfo.InvariantCulture,
             $"{CoverTable.Keys}{Record.Source}@{Record.Tag}/{Record.PoolId}/{Record.VolumeId}"
+        );
+
+    /// <summary>The cover that a mirror gives to one of its volumes, or leaves when it releases that.</summary>
+    public static Cover Of(MirrorRecord mirror, VolumePlace volume, bool isReleased = false) =>
+        new(
+            volume.PoolId,
+            new CoverRecord
+            {
+                Kind = OfMirror,
+                Source = mirror.Name,
+                Tag = (isReleased ? Released : "") + ProtectionPlan.TagOf(mirror),
+                ByOperator = true,
+                PoolId = volume.PoolId,
+                VolumeId = volume.Id,
+            }
         );
 
     /// <summary>The cover that a schedule gives to one of its volumes.</summary>

@@ -101,21 +101,26 @@ internal sealed class ProtectionPlan
     /// <summary>Whether a cover is that of a mirror which an operator has disabled.</summary>
     public bool IsOfDisabledMirror(Cover cover) =>
         cover.Record.Kind == Cover.OfMirror
+        && cover.ReleasedTag is null
         && Mirrors is not null
         && MirrorSite.PoolIn(Map) is not null
         && !_mirrorTags.Contains(cover.Record.Tag);
+
+    /// <summary>Whether a cover tells of the release of a mirror that has not ended yet.</summary>
+    public bool AwaitsRelease(Cover cover) => cover.ReleasedTag is { } tag && _mirrorTags.Contains(tag);
 
     /// <summary>Whether a volume has what a cover stands for, from whichever source. A tenant can end its own schedule
     /// at any time, so that stands in for none of an operator.</summary>
     public bool Protects(CoverRecord cover, VolumeName name, VolumePlace place, Guid? uuid = null) =>
         cover.Kind == Cover.OfMirror
             ? Mirrors is null || MirrorOf(name) is not null
-            : SchedulesOf(place, uuid)
-                .Any(schedule =>
-                    schedule.Defect is null
-                    && schedule.Stored.Record.Schedule.Kind == cover.Kind
-                    && (!cover.ByOperator || schedule.Stored.IsOperators(Map))
-                );
+            : !DriverVolumes.MayBeDeleted(name, uuid)
+                && SchedulesOf(place, uuid)
+                    .Any(schedule =>
+                        schedule.Defect is null
+                        && schedule.Stored.Record.Schedule.Kind == cover.Kind
+                        && (!cover.ByOperator || schedule.Stored.IsOperators(Map))
+                    );
 
     /// <summary>The lapses of a volume that nobody has accepted.</summary>
     public IEnumerable<Lapse> LapsesOf(VolumeInfo volume) =>
@@ -130,6 +135,7 @@ internal sealed class ProtectionPlan
         CoverRecord record = cover.Record;
         if (
             volume is not { MovedTo: null, IsRemoving: false, IsImporting: false }
+            || IsDeletedClaim(volume)
             || record.Accepted.Contains(volume.Id)
             || IsOfDisabledMirror(cover)
             || Protects(record, volume.Name, volume.Place, volume.Uuid)
@@ -157,4 +163,11 @@ internal sealed class ProtectionPlan
         var name = new VolumeName(Map.FindPool(cover.Home)!.Name, cover.Record.Source.TrimStart('/'));
         return reader?.Contains(name) is false ? "a schedule elsewhere" : $"schedule {name}";
     }
+
+    // Any tenant can give its volume the name of a deleted one, and go on using it.
+    private static bool IsDeletedClaim(VolumeInfo volume) =>
+        DriverVolumes.IsDeleted(volume)
+        && volume.Attachments.Active is []
+        && !volume.Targets.Contains(0)
+        && !volume.Openers.All.Any(opener => opener.Writes);
 }

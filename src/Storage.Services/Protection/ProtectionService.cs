@@ -14,8 +14,23 @@ public sealed class ProtectionService(ServiceContext context)
 {
     private const int MostAccepted = 16;
 
+    private List<(Lapse Lapse, string Text)> _surveyed = [];
+
+    /// <summary>Serves as <see cref="MirrorSite.NoteRelease"/>. A repeat changes nothing.</summary>
+    public static Task NoteReleaseAsync(
+        VolumeStore store,
+        VolumeInfo volume,
+        MirrorRecord mirror,
+        CancellationToken cancellation
+    )
+    {
+        var cover = Cover.Of(mirror, volume.Place, isReleased: true);
+        return new CoverTable(store, cover.Home).TryReplaceAsync(cover, cover.Record, null, cancellation);
+    }
+
     /// <summary>The leading monitor's regular work: finds the lapses in all pools that answer, remembers what is
-    /// protected now, and renews the copies of the backup targets.</summary>
+    /// protected now, and renews the copies of the backup targets. A lapse that a silent pool hides is kept from the
+    /// last survey.</summary>
     /// <returns>A sentence for each volume that has lost protection.</returns>
     public async Task<List<string>> SurveyAsync(CancellationToken cancellation)
     {
@@ -27,10 +42,24 @@ public sealed class ProtectionService(ServiceContext context)
             await new BackupTargetTable(context.Store).RenewCopiesAsync(cancellation);
         }
 
-        return
+        HashSet<long?> silent = [.. round.Unread.Select(name => plan.Map.FindPool(name)?.Id)];
+        _surveyed =
         [
             .. lapses
-                .GroupBy(lapse => lapse.Volume.ToString(), lapse => lapse.Explain(plan.SourceOf(lapse.Cover)))
+                .Select(lapse => (Lapse: lapse, Text: lapse.Explain(plan.SourceOf(lapse.Cover))))
+                .Concat(
+                    _surveyed.Where(old =>
+                        silent.Contains(old.Lapse.Cover.Home)
+                        || silent.Contains(old.Lapse.Cover.Record.PoolId)
+                        || (old.Lapse.Cover.Record.Kind == Cover.OfMirror && plan.Mirrors is null)
+                    )
+                )
+                .DistinctBy(one => (one.Lapse.Cover.Home, one.Lapse.Cover.Key, one.Lapse.VolumeId)),
+        ];
+        return
+        [
+            .. _surveyed
+                .GroupBy(one => one.Lapse.Volume.ToString(), one => one.Text)
                 .Select(volume => $"volume {volume.Key}: {string.Join("; ", volume.Distinct())}")
                 .Order(StringComparer.Ordinal),
         ];

@@ -83,18 +83,7 @@ internal sealed class ProtectionSurvey(PoolRound round, ProtectionPlan plan, Can
     private Cover? CoverOf(MirrorRecord mirror, VolumeName name) =>
         plan.Map.FindPool(name.Pool) is { } pool
         && _pools.GetValueOrDefault(pool.Id)?.Ids.GetValueOrDefault(name.Name) is { } id
-            ? new Cover(
-                pool.Id,
-                new CoverRecord
-                {
-                    Kind = Cover.OfMirror,
-                    Source = mirror.Name,
-                    Tag = ProtectionPlan.TagOf(mirror),
-                    ByOperator = true,
-                    PoolId = pool.Id,
-                    VolumeId = id,
-                }
-            )
+            ? Cover.Of(mirror, new VolumePlace(pool.Id, id))
             : null;
 
     private async Task<List<Lapse>> TendAsync(Cover stored)
@@ -159,8 +148,10 @@ internal sealed class ProtectionSurvey(PoolRound round, ProtectionPlan plan, Can
         || (
             cover.Record.Ended != 0
             && round.Unread.Count == 0
+            && !plan.AwaitsRelease(cover)
             && (
                 Store.Time.GetUtcNow().ToUnixTimeMilliseconds() - cover.Record.Ended > s_remembered.TotalMilliseconds
+                || (cover.ReleasedTag is not null && _pools[cover.Record.PoolId].Find(cover.Record.VolumeId) is null)
                 || (HoldersOf(cover) is [_, ..] holders && holders.TrueForAll(holder => IsProtected(cover, holder)))
             )
         );

@@ -50,7 +50,14 @@ public sealed class ScheduleService(ClusterServices services)
         var table = new ScheduleTable(Context.Client, pool.Id);
         var covers = new CoverTable(Context.Store, pool.Id);
         string key = StoredSchedule.KeyOf(name);
-        if (request is { Replace: true, Target.Length: > 0 })
+        bool isRestored =
+            request is { Replace: true, Target.Length: > 0, Volume.Length: > 0 }
+            && await BackupSource.HasReplacedItsOriginalAsync(
+                Context.Store,
+                await Context.Store.GetAsync(subject, cancellation),
+                cancellation
+            );
+        if (isRestored)
         {
             record.Tag = await covers.FindFormerTagAsync(key, record, cancellation) ?? record.Tag;
         }
@@ -78,7 +85,7 @@ public sealed class ScheduleService(ClusterServices services)
             else
             {
                 wanted = request.Replace
-                    ? wanted.With(next => Inherit(next, there))
+                    ? wanted.With(next => Inherit(next, there, isRestored))
                     : throw new ServiceException(
                         ErrorCode.Exists,
                         $"schedule {name} exists with other settings or another owner: --replace changes it"
@@ -180,14 +187,16 @@ public sealed class ScheduleService(ClusterServices services)
         ScheduleTiming.AreSame(one.Schedule, other.Schedule);
 
     // The owner stays, so that the next run fences a gateway that still acts by the old rules.
-    private void Inherit(ScheduleRecord next, StoredSchedule there)
+    private void Inherit(ScheduleRecord next, StoredSchedule there, bool isRestored)
     {
         ScheduleRecord before = there.Record;
         next.Owner = before.Owner;
         if (!HaveSameWork(next, before))
         {
-            // Rules remove backups by the volume's name, so they go on to remove those from before a restore.
-            next.Tag = next.Schedule.HasTarget && before.Schedule.HasTarget ? before.Tag : next.Tag;
+            // Rules remove backups by the volume's name, so they go on to remove those from before a restore. The
+            // backups of any other volume of that name must not push out the former one's.
+            bool isSameData = isRestored || (next.VolumeUuid, next.Group) == (before.VolumeUuid, before.Group);
+            next.Tag = isSameData && next.Schedule.HasTarget && before.Schedule.HasTarget ? before.Tag : next.Tag;
             return;
         }
 

@@ -195,9 +195,24 @@ public sealed class VolumeService(ServiceContext context)
     /// <summary>Puts a volume into the trash, or removes it for good.</summary>
     /// <exception cref="VolumeException">Somebody has it open, or it is mirrored.</exception>
     /// <exception cref="ServiceException">It has snapshots, and the request does not include them.</exception>
-    public async Task<VolumeRemovalResult> RemoveAsync(
+    public Task<VolumeRemovalResult> RemoveAsync(
         RemoveVolumeRequest request,
         Caller caller,
+        CancellationToken cancellation
+    ) => RemoveAsync(request, caller, isPromised: false, cancellation);
+
+    /// <summary>The same for the CSI driver, whose time in the trash a storage class has promised. Neither a class nor
+    /// the deletion of a claim can ask for a shorter one, so the limit for tenants does not apply.</summary>
+    public Task<VolumeRemovalResult> RemoveClaimAsync(
+        RemoveVolumeRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) => RemoveAsync(request, caller, isPromised: caller.Principal == Principal.Inside, cancellation);
+
+    private async Task<VolumeRemovalResult> RemoveAsync(
+        RemoveVolumeRequest request,
+        Caller caller,
+        bool isPromised,
         CancellationToken cancellation
     )
     {
@@ -212,7 +227,7 @@ public sealed class VolumeService(ServiceContext context)
         }
 
         TimeSpan keep = KeepOf(request);
-        if (!request.Now)
+        if (!request.Now && !isPromised)
         {
             await RefuseLongKeepAsync(name, keep, caller, cancellation);
         }

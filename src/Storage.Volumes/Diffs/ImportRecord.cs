@@ -47,10 +47,19 @@ public sealed record ImportRecord(string From, string To, string Source, long Si
         VolumeInfo volume,
         string identity,
         CancellationToken cancellation
+    ) => await FindOriginAsync(store, volume, cancellation) == identity;
+
+    /// <summary>The <see cref="IImportSource.Identity"/> of what a whole volume was made of; null if none is known.
+    /// </summary>
+    public static async ValueTask<string?> FindOriginAsync(
+        VolumeStore store,
+        VolumeInfo volume,
+        CancellationToken cancellation
     ) =>
         volume is { IsImporting: false, IsRemoving: false, MovedTo: null }
         && await ReadAsync(store, volume, OriginAttribute, cancellation) is { } bytes
-        && Encoding.UTF8.GetString(bytes) == identity;
+            ? Encoding.UTF8.GetString(bytes)
+            : null;
 
     /// <summary>Removes the record of a locked volume.</summary>
     internal static ValueTask RemoveAsync(VolumeStore store, Volume volume, CancellationToken cancellation) =>

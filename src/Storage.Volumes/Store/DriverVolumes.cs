@@ -15,13 +15,20 @@ public sealed class DriverVolumes(VolumeStore store)
     public const string Note = "csi.driver";
 
     private const string TraceKeys = ".went/";
+    private const string DeletedPrefix = "csi.deleted.";
 
     /// <summary>The name under which a volume that the driver has deleted keeps its snapshots.</summary>
-    public static string DeletedName(Guid uuid) => $"csi.deleted.{uuid}";
+    public static string DeletedName(Guid uuid) => $"{DeletedPrefix}{uuid}";
 
     /// <summary>Whether the driver has deleted a volume, and only snapshots keep it. Its data never changes again, so
     /// it needs no schedule and no mirror.</summary>
     public static bool IsDeleted(VolumeInfo volume) => volume.Name.ShortName == DeletedName(volume.Uuid);
+
+    /// <summary>What a name tells of <see cref="IsDeleted"/>. The answer is certain if the UUID is known.</summary>
+    public static bool MayBeDeleted(VolumeName name, Guid? uuid) =>
+        uuid is { } known
+            ? name.ShortName == DeletedName(known)
+            : name.ShortName.StartsWith(DeletedPrefix, StringComparison.Ordinal);
 
     /// <summary>Where a volume went whose old name was removed; null if it has left no trace at this place.</summary>
     public async ValueTask<VolumePlace?> FindTraceAsync(VolumePlace place, CancellationToken cancellation)

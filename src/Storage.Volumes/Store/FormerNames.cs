@@ -42,13 +42,21 @@ public static class FormerNames
         VolumeName present,
         VolumeName former,
         CancellationToken cancellation
+    ) =>
+        present.Pool == former.Pool
+        && await store.GetAsync(present, cancellation).OrNullAsync() is { } info
+        && await WasCalledAsync(store, info, former, cancellation)
+            ? info
+            : null;
+
+    /// <summary>Whether a volume had a name in its pool before its present one.</summary>
+    public static async ValueTask<bool> WasCalledAsync(
+        VolumeStore store,
+        VolumeInfo info,
+        VolumeName former,
+        CancellationToken cancellation
     )
     {
-        if (present.Pool != former.Pool || await store.GetAsync(present, cancellation).OrNullAsync() is not { } info)
-        {
-            return null;
-        }
-
         ObjectOperation compare = new ObjectOperation().AddAttribute(
             OperationCode.CompareAttribute,
             Attribute,
@@ -58,8 +66,8 @@ public static class FormerNames
         ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed or ResultCode.NotFound,
             result,
-            $"read the header of volume {present}"
+            $"read the header of volume {info.Name}"
         );
-        return result == ResultCode.Ok ? info : null;
+        return result == ResultCode.Ok;
     }
 }

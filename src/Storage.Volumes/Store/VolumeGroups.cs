@@ -497,9 +497,16 @@ public sealed class VolumeGroups(VolumeStore store)
         CancellationToken cancellation
     )
     {
+        // A deleted claim never changes again. The driver's own snapshot needs all the parts that it was asked for.
+        bool needsAll = group.Name.ShortName.StartsWith(VolumeGroup.OfOneSnapshot, StringComparison.Ordinal);
         var volumes = new List<VolumeInfo>();
         foreach (VolumeInfo there in await ReadGroupAsync(group, cancellation))
         {
+            if (!needsAll && DriverVolumes.IsDeleted(there))
+            {
+                continue;
+            }
+
             await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, there), there.Name, cancellation);
             VolumeInfo volume = await store.Directory.GetWholeAsync(there.Name, cancellation);
             if (volume.Snapshots.Find(wanted) is not null)

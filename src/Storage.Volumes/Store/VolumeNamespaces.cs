@@ -204,7 +204,10 @@ public sealed class VolumeNamespaces(VolumeStore store)
                         + $"and removed parents count too, and volume {volume.Name} would have {volume.UsableSize}. "
                         + "Purge volumes from the trash, or flatten the clones of removed parents; "
                         + $"'storage volume du --pool {before.Pool}' shows both"
-                );
+                )
+                {
+                    IsOverQuota = true,
+                };
             }
         }
 

@@ -1,4 +1,5 @@
 using Storage.Contracts;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Services.Tests;
@@ -55,10 +56,13 @@ public sealed class BackupScheduleTests : IDisposable
         });
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
+    [InlineData(false, "restored")]
+    [InlineData(true, "restored")]
+    [InlineData(false, "renamed")]
+    [InlineData(false, "empty")]
+    [InlineData(true, "empty")]
     [Trait("Length", "long")]
-    public void AReplacementGoesOnToRemoveTheBackupsFromBeforeARestore(bool hasEnded) =>
+    public void AReplacementRemovesAFormerVolumesBackupsOnlyAfterARestore(bool hasEnded, string successor) =>
         _backups.Run(async () =>
         {
             await _backups.AddTargetAsync();
@@ -74,9 +78,20 @@ public sealed class BackupScheduleTests : IDisposable
                 );
             }
 
-            await _backups.RestoreAsync(before, "pool/disk");
+            await (
+                successor == "empty"
+                    ? (Task)_world.CreateAsync("disk", 0)
+                    : _backups.RestoreAsync(before, successor == "renamed" ? "pool/tried" : "pool/disk")
+            );
+            if (successor == "renamed")
+            {
+                await _world.Store.RenameAsync(new("pool", "tried"), new("pool", "disk"));
+            }
+
             await RunOnceAsync("hourly");
-            Assert.NotEqual(before, Assert.Single(await ListAsync()));
+            List<string> after = await ListAsync();
+            Assert.Single(after, one => one != before);
+            Assert.Equal(successor == "empty", after.Contains(before));
         });
 
     [Theory]
@@ -121,6 +136,35 @@ public sealed class BackupScheduleTests : IDisposable
                 await runner.CatchUpAsync(_world.Store.Client.Map!.FindPool("pool")!, default);
                 return await GetAsync("hourly");
             }
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    [Trait("Length", "long")]
+    public void TheScheduleOfADeletedClaimPassesToItsRestoredBackup(bool hasPaused) =>
+        _backups.Run(async () =>
+        {
+            await _backups.AddTargetAsync();
+            await _world.CreateAsync("disk", 1);
+            await _backups.BackUpAsync("pool/disk");
+            await CreateAsync("hourly", 3600);
+            string deleted = DriverVolumes.DeletedName((await _world.Store.GetAsync(new("pool", "disk"))).Uuid);
+            await _world.Observer.Volumes.RenameAsync(
+                new() { Volume = "pool/disk", NewName = deleted },
+                Caller.Self,
+                default
+            );
+            if (hasPaused)
+            {
+                await using var gateway = _world.Start();
+                await _world.UntilAsync(async () => (await GetAsync("hourly")).State == "paused");
+            }
+
+            Assert.Empty(await _world.Observer.Protection.SurveyAsync(default));
+            await _backups.RestoreAsync("pool/disk", "pool/disk");
+            Assert.Equal("pool/disk", (await GetAsync("hourly")).Volume);
+            Assert.Empty(await _world.Observer.Protection.SurveyAsync(default));
         });
 
     private Task<Schedule> CreateAsync(string name, long every) =>

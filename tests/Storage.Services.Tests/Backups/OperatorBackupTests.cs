@@ -122,7 +122,25 @@ public sealed class OperatorBackupTests : IDisposable
             await _backups.RestoreAsync(names[1], "fast/shop/back", _shop);
             await _world.ExpectAsync("fast/shop/back", 7);
             await FailsAsync(ErrorCode.NotPermitted, RemoveAsync(_shop, names[1]));
-            await RemoveAsync(_shop, names[0]);
+
+            // The one that was made by hand may be an operator's, so no rule of a tenant removes it.
+            List<string> warnings = [];
+            string own = await BackUpAsync(_shop, keep: 1, series: "");
+            await Services.Backups.PruneAsync(
+                new()
+                {
+                    Target = "store",
+                    Keep = new() { Last = 1 },
+                },
+                _shop with
+                {
+                    Warn = warnings.Add,
+                },
+                default
+            );
+            Assert.Equal([.. names, own], await ListAsync());
+            Assert.Contains(warnings, warning => warning.Contains("by their names"));
+            await RemoveAsync(_shop, names[0], own);
             Assert.Equal([await BackUpAsync(_shop, keep: 1, series: "schedule-1")], await ListAsync());
         });
 

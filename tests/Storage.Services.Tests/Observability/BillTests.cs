@@ -154,6 +154,13 @@ public sealed class BillTests
 
             await TrashAsync("fast/acme/full", acme);
             Assert.Contains("Purge", await FailsAsync(ErrorCode.Full, CreateAsync(Quota)), StringComparison.Ordinal);
+            Assert.True(
+                VolumeNamespaces.IsOverQuota(
+                    await Assert.ThrowsAsync<VolumeException>(() =>
+                        Store.Namespaces.ExpectRoomAsync(Name("fast/acme/new"), Quota, default).AsTask()
+                    )
+                )
+            );
             Assert.Equal(4, (await Store.Trash.ListTrashAsync("fast")).Count);
 
             await _services.Trash.RestoreAsync(new() { Volume = "fast/acme/full" }, acme, default);

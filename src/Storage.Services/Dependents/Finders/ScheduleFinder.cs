@@ -225,6 +225,11 @@ internal static class ScheduleFinder
             && await FindVolumeAsync(inquiry, record) switch
             {
                 null => wasSeenSo || !record.IsPaused,
+                { Info: var old } when DriverVolumes.IsDeleted(old) => wasSeenSo
+                    || (
+                        old.PoolId == volume.PoolId
+                        && await FormerNames.WasCalledAsync(inquiry.Store, old, volume.Name, inquiry.Cancellation)
+                    ),
                 var found => found.IsInTrash && found.Info.Name == volume.Name,
             };
     }

@@ -130,6 +130,7 @@ public sealed class OtherFeatureTests
         {
             string a = await _csi.CreateAsync("a");
             await _csi.CreateAsync("b");
+            await MakePoolOfMirrorsAsync();
             string? snapshot = hasSnapshot ? await _csi.SnapshotAsync("s", a) : null;
             await MirrorPoolAsync();
             Task deletion = _csi.DeleteAsync(a);
@@ -137,11 +138,17 @@ public sealed class OtherFeatureTests
             await MirrorPoolAsync();
             await MirrorPoolAsync(); // does not take it again
             await deletion;
+            Assert.Empty(await SurveyAsync());
 
             await Task.Delay(TimeSpan.FromMinutes(hasSnapshot ? 16 : 0), _world.Store.Time);
             Assert.Equal(["pool/b"], await MirrorPoolAsync());
             await (snapshot is null ? Task.CompletedTask : _csi.DeleteAsync(snapshot));
             Assert.Equal(["b"], await _csi.DirectoryAsync());
+            Assert.Empty(await SurveyAsync());
+            Assert.Equal(
+                "pool/b",
+                Assert.Single(await new CoverTable(_world.Store, 1).ListAsync(default)).Record.Source
+            );
         });
 
     [Fact]
@@ -154,6 +161,109 @@ public sealed class OtherFeatureTests
             Assert.Empty(await MirrorPoolAsync());
             await Task.Delay(TimeSpan.FromMinutes(15), _world.Store.Time);
             Assert.Equal(["pool/a"], await MirrorPoolAsync());
+        });
+
+    [Fact]
+    public void AVolumeThatLeavesItsPoolsMirrorAndLivesOnIsReported() =>
+        _world.Run(async () =>
+        {
+            VolumeInfo volume = await _world.Store.CreateAsync(new("pool", "a"), MiB);
+            await MakePoolOfMirrorsAsync();
+            await MirrorPoolAsync();
+            await NoteAsync("mirror.pool", "99999999999");
+            Assert.Equal(["pool/a"], await MirrorPoolAsync());
+
+            await NoteAsync("mirror.pool", $"{_world.Store.Time.GetUtcNow().ToUnixTimeSeconds() + 60}");
+            await NoteAsync("mirror", "off");
+            Assert.Empty(await MirrorPoolAsync());
+            await NoteAsync("mirror.pool", null);
+            Assert.Contains("is not mirrored", Assert.Single(await SurveyAsync()));
+
+            await _world.Store.RenameAsync(volume.Name, new("pool", DriverVolumes.DeletedName(volume.Uuid)));
+            await ExportAsync($"id:{volume.Uuid}");
+            Assert.Contains("is not mirrored", Assert.Single(await SurveyAsync()));
+
+            async Task NoteAsync(string key, string? value) =>
+                await _world.Store.Metadata.SetMetadataAsync(volume.Name, key, value, default);
+        });
+
+    [Fact]
+    public void TheNotesOfMirroredVolumesAreReadSideBySide() =>
+        _world.Run(async () =>
+        {
+            for (int i = 0; i < 10; i++)
+            {
+                await _csi.CreateAsync($"v{i}");
+            }
+
+            await MirrorPoolAsync();
+            TimeProvider time = _world.Store.Time;
+            VolumeStore slow = _world.NewStore(before: (_, _) => Task.Delay(TimeSpan.FromSeconds(1), time));
+            long began = time.GetTimestamp();
+            await PoolMirrors.EnableAsync(Site with { Client = slow.Client }, "pool", s_plan, default);
+            Assert.InRange(time.GetElapsedTime(began).TotalSeconds, 1, 15);
+        });
+
+    [Fact]
+    public void ADeletedClaimGetsNoMoreSnapshotsOfItsGroupAndIsMissedOnlyIfItIsUsed() =>
+        _world.Run(async () =>
+        {
+            string a = await _csi.CreateAsync("a");
+            await _csi.CreateAsync("b");
+            await _csi.SnapshotAsync("s", a);
+            await _world.Store.Groups.CreateGroupAsync(new("pool", "db"), [new("pool", "a"), new("pool", "b")]);
+            await _csi.Services.Schedules.CreateAsync(
+                new()
+                {
+                    Schedule = "hourly",
+                    Group = "pool/db",
+                    EverySeconds = 3600,
+                    Keep = new() { Last = 1 },
+                },
+                Caller.Self,
+                default
+            );
+            await _csi.DeleteAsync(a);
+            Assert.Single((await _world.Store.Groups.CreateGroupSnapshotAsync(new("pool", "db", "later"))).Parts);
+            Assert.Empty(await SurveyAsync());
+            await ExportAsync("id:" + a);
+            Assert.Contains("gets no snapshots", Assert.Single(await SurveyAsync()));
+        });
+
+    [Fact]
+    public void ATenantsClassKeepsAVolumeLongerThanATenantMayAsk()
+    {
+        var world = new TenantWorld();
+        var csi = new TestController(world.Acme, options => options with { Namespace = "acme" });
+        world.Run(async () =>
+        {
+            CreateVolumeRequest order = Order("a");
+            order.Parameters["keep"] = "730d";
+            await csi.DeleteAsync((await csi.CreateAsync(order)).VolumeId);
+            TrashedVolume trashed = Assert.Single(await world.Admin.Trash.ListTrashAsync("pool"));
+            Assert.Equal(TimeSpan.FromDays(730), trashed.Expires - trashed.Removed);
+        });
+    }
+
+    [Fact]
+    public void AVolumeWhosePoolIsInTheTrashIsDetachedButNotReportedAsDeleted() =>
+        _world.Run(async () =>
+        {
+            CreateVolumeRequest order = Order("a");
+            order.Parameters["pool"] = "slow";
+            string volume = (await _csi.CreateAsync(order)).VolumeId;
+            await MarkAsync(new(0, 0, 0));
+            await _csi.UnpublishAsync(volume, "node/n");
+            Assert.Contains("pool trash", await FailsAsync(StatusCode.FailedPrecondition, _csi.DeleteAsync(volume)));
+            await MarkAsync(null);
+            await _csi.DeleteAsync(volume);
+            Assert.Empty(await _csi.DirectoryAsync(3));
+
+            Task MarkAsync(Cluster.TrashMark? mark)
+            {
+                _world.Cluster.Monitor.EditPool(3, pool => pool with { Trash = mark });
+                return Task.Delay(TimeSpan.FromSeconds(1), _world.Store.Time);
+            }
         });
 
     [Fact]
@@ -220,7 +330,18 @@ public sealed class OtherFeatureTests
     private MirrorSite Site =>
         new(Guid.Empty, 3, _world.Store.Client, _world.Store.Authority, _world.Store.Time, _world.Store.Random, _ =>
             throw new InvalidOperationException("this site has no peer")
-        );
+        )
+        {
+            NoteRelease = ProtectionService.NoteReleaseAsync,
+        };
+
+    private Task<List<string>> SurveyAsync() => _csi.Services.Protection.SurveyAsync(default);
+
+    private async Task MakePoolOfMirrorsAsync()
+    {
+        _world.Cluster.Monitor.EditPool(3, pool => pool with { Application = Cluster.PoolInfo.MirrorApplication });
+        await _world.Store.Client.ConfirmMapAsync();
+    }
 
     // Does what the monitors do every 30 seconds, and lists the mirrors.
     private async Task<string[]> MirrorPoolAsync()
