@@ -238,6 +238,25 @@ public sealed class PoolTrashTests
     }
 
     [Fact]
+    public void TheMapKeepsWhichPoolNeedsItAndOneThatWasRestoredMeanwhileStopsTheRemoval()
+    {
+        long clones = Create("clones");
+        Create("vms");
+        var removal = new PoolRemoveRequest
+        {
+            Name = "vms",
+            Confirmed = true,
+            NeededBy = { clones, 99 },
+        };
+        Assert.Contains("'clones' was restored meanwhile", _cluster.Try("PoolRemove", removal));
+        Remove("clones");
+        _cluster.Do("PoolRemove", removal);
+        TrashMark read = ClusterMap.Decode(Map.Encode()).FindPool(2)!.Trash!;
+        Assert.Equal([clones], read.NeededBy);
+        Assert.Equal(Map.FindPool(2)!.Trash, read);
+    }
+
+    [Fact]
     public void ItGoesWithItsRule()
     {
         Create("vms");

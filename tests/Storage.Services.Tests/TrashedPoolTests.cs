@@ -1,5 +1,7 @@
 using Storage.Block;
+using Storage.Client;
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.Tests.Kit.Block;
 using Xunit;
 
@@ -39,6 +41,24 @@ public sealed class TrashedPoolTests
             world.Cluster.Monitor.EditPool(3, pool => pool with { Trash = mark });
             await Task.Delay(TimeSpan.FromSeconds(1), world.Store.Time);
         }
+    }
+
+    // Release 1.4 takes NoSuchPool for a clone that is gone, and needs it to pass over a pool in its searches.
+    [Theory]
+    [InlineData(VolumeObjects.HeaderPrefix + "0123456789abcdef", ResultCode.NotPermitted)]
+    [InlineData(VolumeObjects.Directory, ResultCode.NoSuchPool)]
+    public void AnOlderClientIsNotToldThatAVolumeIsGone(string name, ResultCode expected)
+    {
+        var world = new VolumeWorld();
+        ObjectClient older = world.Cluster.NewClient(900, level: FormatLevel.PoolTrash - 1);
+        world.Cluster.Monitor.EditPool(3, pool => pool with { Trash = new TrashMark(0, 0, 0) });
+        world.Run(async () =>
+        {
+            await older.WaitForMapAsync(world.Cluster.Monitor.Map.Epoch);
+            ObjectOperation read = new ObjectOperation().Add(OperationCode.GetAttributes);
+            using OperationResult result = await older.ExecuteAsync(3, name, read, CancellationToken.None);
+            Assert.Equal(expected, result.Result);
+        });
     }
 
     [Fact]

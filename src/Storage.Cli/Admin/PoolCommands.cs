@@ -367,7 +367,13 @@ internal static class PoolCommands
                 {
                     await run.DoAsync(
                         (services, caller) =>
-                            services.Dependents.CheckPoolRemovalAsync(run.Get(name), waiver, caller, cancellation),
+                            services.Dependents.CheckPoolRemovalAsync(
+                                run.Get(name),
+                                waiver,
+                                run.Get(now),
+                                caller,
+                                cancellation
+                            ),
                         cancellation
                     );
                     PoolListReply pools = await run
@@ -398,12 +404,14 @@ internal static class PoolCommands
                         services.Dependents.RemovePoolAsync(
                             run.Get(name),
                             waiver,
-                            isChecked =>
+                            run.Get(now),
+                            (isChecked, neededBy) =>
                                 PoolRemoval.RemoveAsync(
                                     run.Admin,
                                     run.Get(name),
                                     run.Get(now),
                                     isChecked,
+                                    neededBy,
                                     cancellation
                                 ),
                             caller,

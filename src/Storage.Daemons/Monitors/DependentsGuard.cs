@@ -14,8 +14,9 @@ internal sealed class DependentsGuard(ClusterObserver view) : IPoolGuard
     public async Task<ReadOnlyMemory<byte>> ChangeAsync(
         string pool,
         string? newName,
+        bool now,
         Principal who,
-        Func<Task<ReadOnlyMemory<byte>>> change,
+        Func<IReadOnlyList<long>, Task<ReadOnlyMemory<byte>>> change,
         CancellationToken cancellation
     )
     {
@@ -31,8 +32,15 @@ internal sealed class DependentsGuard(ClusterObserver view) : IPoolGuard
             MonitorDataClient client = await view.OpenClientAsync(cancellation);
             return await client.CallAsync(services =>
                 newName is null
-                    ? services.Dependents.RemovePoolAsync(pool, Waiver.None, _ => change(), caller, cancellation)
-                    : services.Dependents.RenamePoolAsync(pool, newName, change, caller, cancellation)
+                    ? services.Dependents.RemovePoolAsync(
+                        pool,
+                        Waiver.None,
+                        now,
+                        (_, neededBy) => change(neededBy),
+                        caller,
+                        cancellation
+                    )
+                    : services.Dependents.RenamePoolAsync(pool, newName, () => change([]), caller, cancellation)
             );
         }
         catch (IOException e)

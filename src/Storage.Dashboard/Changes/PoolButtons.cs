@@ -83,7 +83,9 @@ internal static class PoolButtons
                 services.Dependents.RemovePoolAsync(
                     run.Subject,
                     Services.Waiver.None,
-                    isChecked => PoolRemoval.RemoveAsync(admin, run.Subject, now, isChecked, default),
+                    now,
+                    (isChecked, neededBy) =>
+                        PoolRemoval.RemoveAsync(admin, run.Subject, now, isChecked, neededBy, default),
                     run.Caller,
                     default
                 )
@@ -93,7 +95,13 @@ internal static class PoolButtons
 
         await run.CallAsync(async services =>
         {
-            await services.Dependents.CheckPoolRemovalAsync(run.Subject, Services.Waiver.None, run.Caller, default);
+            await services.Dependents.CheckPoolRemovalAsync(
+                run.Subject,
+                Services.Waiver.None,
+                now,
+                run.Caller,
+                default
+            );
             return true;
         });
         var removal = new PoolRemoveRequest

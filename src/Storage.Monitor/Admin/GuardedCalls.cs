@@ -19,10 +19,11 @@ internal static class GuardedCalls
     {
         string? pool = null,
             newName = null;
+        bool now = false;
         if (request.Method is "PoolRemove" or "PoolSet")
         {
             RequestCheck.RequireKnown(request.Method, request.Body);
-            (request, pool, newName) = Read(request);
+            (request, pool, newName, now) = Read(request);
         }
 
         // The leader refuses who lacks the right. Nothing may be read or changed for such a caller before that.
@@ -30,28 +31,38 @@ internal static class GuardedCalls
             pool is not null
             && daemon is { PoolGuard: { } guard, Map: { } map }
             && AdminRights.Judge(who, map, request.Method, AdminVerbKind.Change, request.Body.Span) is null
-            ? await guard.ChangeAsync(pool, newName, who, HandleAsync, cancellation)
-            : await HandleAsync();
+            ? await guard.ChangeAsync(pool, newName, now, who, HandleAsync, cancellation)
+            : await HandleAsync([]);
 
-        Task<ReadOnlyMemory<byte>> HandleAsync() => daemon.HandleAdminAsync(request, who, cancellation).AsTask();
+        Task<ReadOnlyMemory<byte>> HandleAsync(IReadOnlyList<long> neededBy) =>
+            daemon
+                .HandleAdminAsync(neededBy.Count == 0 ? request : With(request, neededBy), who, cancellation)
+                .AsTask();
+    }
+
+    private static AdminRequest With(AdminRequest request, IReadOnlyList<long> neededBy)
+    {
+        PoolRemoveRequest removal = PoolRemoveRequest.Parser.ParseFrom(request.Body.Span);
+        removal.NeededBy.Add(neededBy);
+        return request with { Body = removal.ToByteArray() };
     }
 
     // The pool is null if the request needs no guard.
-    private static (AdminRequest Request, string? Pool, string? NewName) Read(AdminRequest request)
+    private static (AdminRequest Request, string? Pool, string? NewName, bool Now) Read(AdminRequest request)
     {
         try
         {
             if (request.Method == "PoolSet")
             {
                 PoolSetRequest setting = PoolSetRequest.Parser.ParseFrom(request.Body.Span);
-                return (request, setting.Key == "name" ? setting.Name : null, setting.Value);
+                return (request, setting.Key == "name" ? setting.Name : null, setting.Value, false);
             }
 
             // The field is for this monitor alone. A leader of release 1.4 would refuse it.
             PoolRemoveRequest removal = PoolRemoveRequest.Parser.ParseFrom(request.Body.Span);
             bool needsGuard = removal is { Confirmed: true, DependentsChecked: false };
             removal.DependentsChecked = false;
-            return (request with { Body = removal.ToByteArray() }, needsGuard ? removal.Name : null, null);
+            return (request with { Body = removal.ToByteArray() }, needsGuard ? removal.Name : null, null, removal.Now);
         }
         catch (InvalidProtocolBufferException e)
         {

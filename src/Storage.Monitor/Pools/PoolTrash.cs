@@ -43,11 +43,15 @@ internal static class PoolTrash
     public static long ExpiryOf(ClusterMap map, TrashMark mark) =>
         mark.ClockMilliseconds + (long)KnownSettings.PoolTrashTime.In(map).TotalMilliseconds;
 
+    /// <summary>The removed pools whose volumes read from a removed pool.</summary>
+    public static IEnumerable<PoolInfo> Needing(MapDraft draft, PoolInfo pool) =>
+        In(draft.Pools).Where(other => pool.Trash!.NeededBy.Contains(other.Id));
+
     /// <summary>Moves a pool to the trash.</summary>
-    public static void Put(MapDraft draft, PoolInfo pool)
+    public static void Put(MapDraft draft, PoolInfo pool, IReadOnlyList<long> neededBy)
     {
         var mark = new TrashMark(draft.UnixMilliseconds, draft.ClockMilliseconds, PoolLimits.CopiesOf(draft.Pools));
-        Mark(draft, pool, mark);
+        Mark(draft, pool, mark with { NeededBy = neededBy });
         TakeRightsAlong(draft, pool);
     }
 
@@ -79,6 +83,10 @@ internal static class PoolTrash
     {
         Destroy(draft, pool);
         draft.Log(EventLevel.Warn, source, $"pool '{pool.Name}' (id {pool.Id}) is purged from the trash: {why}");
+        foreach (PoolInfo other in Needing(draft, pool).ToArray())
+        {
+            draft.Log(EventLevel.Warn, source, $"clones in the removed pool '{other.Name}' have lost their parents");
+        }
     }
 
     /// <summary>Purges the removed pools of which a tier could not exist after an operator's change. They must not

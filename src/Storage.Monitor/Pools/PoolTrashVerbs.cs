@@ -67,15 +67,36 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             pool.Application != PoolInfo.MirrorApplication || rival is null,
             $"pool '{rival?.Name}' has the records of mirrors now, and only one pool can: remove it first"
         );
+
+        // The other pool would be purged in its time, under clones that are in use again.
+        if (PoolTrash.In(draft.Pools).FirstOrDefault(other => other.Trash!.NeededBy.Contains(pool.Id)) is { } needed)
+        {
+            throw new RefusedException(
+                RefusalReason.NotAllowedNow,
+                $"volumes of pool '{pool.Name}' read from pool '{needed.Name}', which is in the trash too: run "
+                    + $"'storage pool trash restore {needed.Id}' first"
+            );
+        }
+
         PoolTrash.Restore(draft, pool, name);
         string done = $"pool '{pool.Name}' (id {pool.Id}) is restored{(name == pool.Name ? "" : $" as '{name}'")}";
         draft.Log(EventLevel.Warn, "admin", done);
-        return $"{done} (epoch {draft.Epoch})";
+        return $"{done} (epoch {draft.Epoch}). If backup targets were open to it (--allow), or if the whole pool was "
+            + "mirrored, set that up again.";
     }
 
     private static string Purge(MapDraft draft, PoolTrashPurgeRequest request)
     {
         PoolInfo pool = PoolTrash.Find(draft.Pools, request.Pool);
+        if (PoolTrash.Needing(draft, pool).FirstOrDefault() is { } other)
+        {
+            throw new RefusedException(
+                RefusalReason.NotAllowedNow,
+                $"volumes of pool '{other.Name}' in the trash read from pool '{pool.Name}': run 'storage pool trash "
+                    + $"purge {other.Id}' first"
+            );
+        }
+
         PoolTrash.Purge(draft, pool, "admin", "an operator has asked for it");
         return $"pool '{pool.Name}' (id {pool.Id}) is purged (epoch {draft.Epoch})";
     }
@@ -97,6 +118,14 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             return null;
         }
 
+        if (draft.PoolsInUse.FirstOrDefault(other => request.NeededBy.Contains(other.Id)) is { } restored)
+        {
+            throw new RefusedException(
+                RefusalReason.NotAllowedNow,
+                $"pool '{restored.Name}' was restored meanwhile, and may need pool '{pool.Name}': try again"
+            );
+        }
+
         TimeSpan time = KnownSettings.PoolTrashTime.In(draft.GetConfiguration, KnownSettings.PoolTrashTime.Usual);
         string done = $"pool {pool.Name} removed (epoch {draft.Epoch})";
         string? finality =
@@ -112,7 +141,7 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             return $"{done}. {finality}";
         }
 
-        PoolTrash.Put(draft, pool);
+        PoolTrash.Put(draft, pool, [.. PoolTrash.In(draft.Pools).Select(one => one.Id).Intersect(request.NeededBy)]);
         draft.Log(EventLevel.Warn, "admin", $"pool '{pool.Name}' removed to the trash (id {pool.Id})");
         string word = PoolTrash.In(draft.Pools).Count(one => one.Name == pool.Name) > 1 ? $"{pool.Id}" : pool.Name;
         return leader.Trash.FindNeed(draft.Base, pool) is { } need

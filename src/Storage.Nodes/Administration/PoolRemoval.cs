@@ -23,6 +23,7 @@ public static class PoolRemoval
     /// <param name="pool">The pool's name.</param>
     /// <param name="now">It skips the trash.</param>
     /// <param name="isChecked">The caller has looked after its dependents, so the monitor need not.</param>
+    /// <param name="neededBy">The pools in the trash that the caller has found to need this one.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="RpcException">The monitors refuse, or do not answer.</exception>
     public static async Task<ChangeReply> RemoveAsync(
@@ -30,6 +31,7 @@ public static class PoolRemoval
         string pool,
         bool now,
         bool isChecked,
+        IReadOnlyList<long> neededBy,
         CancellationToken cancellation
     )
     {
@@ -40,6 +42,7 @@ public static class PoolRemoval
         {
             Name = pool,
             Confirmed = true,
+            NeededBy = { neededBy },
             Now = now && (await StateExport.ReadMapAsync(admin, cancellation)).Level >= FormatLevel.PoolTrash,
         };
         ChangeReply reply;

@@ -268,10 +268,13 @@ internal sealed partial class ClientGate(
 
         if (pool.Trash is not null && !operation.IsMover)
         {
-            // An older client still finds the tier in its map, and would ask it for ever after NoSuchPool.
-            bool wouldRetry = pool.TierOf != 0 && operation.Connection.Peer.Level < FormatLevel.PoolTrash;
+            // After NoSuchPool, an older client would ask a tier for ever, because its map still has it. It would also
+            // take a clone for gone, and remove what that needs. Its searches through all pools fail at another answer.
+            bool wouldMislead =
+                operation.Connection.Peer.Level < FormatLevel.PoolTrash
+                && (pool.TierOf != 0 || VolumeObjects.TryParseHeader(operation.Object.Name, out _));
             maps.Send(operation.Connection, operation.MapEpoch);
-            ResultCode refusal = wouldRetry ? ResultCode.NotPermitted : ResultCode.NoSuchPool;
+            ResultCode refusal = wouldMislead ? ResultCode.NotPermitted : ResultCode.NoSuchPool;
             Complete(operation, refusal, PgVersion.Zero, 0, default, default);
             return;
         }

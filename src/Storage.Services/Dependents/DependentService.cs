@@ -13,22 +13,25 @@ public sealed class DependentService(ServiceContext context)
     /// <summary>Has a pool removed, unless something outside of it would lose its data or its protection.</summary>
     /// <param name="pool">The pool's name.</param>
     /// <param name="waiver">What the operator accepts.</param>
-    /// <param name="remove">Asks the monitors, and tells them whether the dependents were checked. They check for a
-    /// process that may not read the pools, and refuse a pool that does not exist.</param>
+    /// <param name="now">The pool skips the trash.</param>
+    /// <param name="remove">Asks the monitors, and tells them whether the dependents were checked, and which pools in
+    /// the trash need this one. They check for a process that may not read the pools, and refuse a pool that does not
+    /// exist.</param>
     /// <param name="caller">Who asks.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="ServiceException">Something depends on the pool, or a pool that cannot be read may.</exception>
     public async Task<T> RemovePoolAsync<T>(
         string pool,
         Waiver waiver,
-        Func<bool, Task<T>> remove,
+        bool now,
+        Func<bool, IReadOnlyList<long>, Task<T>> remove,
         Caller caller,
         CancellationToken cancellation
     )
     {
-        if (await PlanRemovalAsync(pool, waiver, caller, cancellation) is not { } change)
+        if (await PlanRemovalAsync(pool, waiver, now, caller, cancellation) is not { } change)
         {
-            return await remove(waiver == Waiver.Dependents);
+            return await remove(waiver == Waiver.Dependents, []);
         }
 
         ulong removal = context.Store.NewNumber();
@@ -38,7 +41,7 @@ public sealed class DependentService(ServiceContext context)
         {
             await inquiry.TryAsync(inquiry.Pool, () => departures.CloseAsync(inquiry.Pool, removal, cancellation));
             await context.Client.ConfirmMapAsync(cancellation); // a clone may lie in a pool that is newer than the map
-            return await ChangeAsync(inquiry, () => remove(true));
+            return await ChangeAsync(inquiry, () => remove(true, [.. inquiry.NeededBy]));
         }
         catch
         {
@@ -50,9 +53,15 @@ public sealed class DependentService(ServiceContext context)
     /// <summary>Refuses as <see cref="RemovePoolAsync"/> would, and tells the caller what would follow. It changes
     /// nothing.</summary>
     /// <exception cref="ServiceException">The removal would be refused.</exception>
-    public async Task CheckPoolRemovalAsync(string pool, Waiver waiver, Caller caller, CancellationToken cancellation)
+    public async Task CheckPoolRemovalAsync(
+        string pool,
+        Waiver waiver,
+        bool now,
+        Caller caller,
+        CancellationToken cancellation
+    )
     {
-        if (await PlanRemovalAsync(pool, waiver, caller, cancellation) is { } change)
+        if (await PlanRemovalAsync(pool, waiver, now, caller, cancellation) is { } change)
         {
             (ServiceException? refusal, List<string> notices) = await ForeseeAsync(change, caller, cancellation);
             (refusal is null ? notices : throw refusal).ForEach(notice => caller.Warn($"after the removal, {notice}"));
@@ -150,7 +159,21 @@ public sealed class DependentService(ServiceContext context)
         }
 
         List<FoundDependent> unsettled = inquiry.Change.NeedsAnswers ? await SettleEachAsync(inquiry) : [];
-        T result = await make();
+        T result;
+        try
+        {
+            result = await make();
+        }
+        catch when (inquiry.Change.Kind == ChangeKind.RemovePool)
+        {
+            foreach (string notice in InquiryVerdict.EndingsOf(inquiry, unsettled))
+            {
+                inquiry.Caller.Warn($"although the removal has failed, {notice}");
+            }
+
+            throw;
+        }
+
         unsettled = inquiry.Change.NeedsAnswers ? unsettled : await SettleEachAsync(inquiry);
         foreach (string notice in InquiryVerdict.NoticesOf(inquiry, unsettled))
         {
@@ -172,7 +195,9 @@ public sealed class DependentService(ServiceContext context)
             }
             catch (Exception e) when (e is IOException or SilentPoolException)
             {
-                if (change.NeedsAnswers && change.Waiver is null or Waiver.None)
+                // A pool's removal fails only for what would lose data or protection.
+                bool canWait = change.Kind == ChangeKind.RemovePool && dependent.Fate == DependentFate.Ends;
+                if (change.NeedsAnswers && !canWait && change.Waiver is null or Waiver.None)
                 {
                     throw new ServiceException(
                         ErrorCode.Unavailable,
@@ -198,6 +223,7 @@ public sealed class DependentService(ServiceContext context)
     private async Task<PlannedChange?> PlanRemovalAsync(
         string pool,
         Waiver waiver,
+        bool now,
         Caller caller,
         CancellationToken cancellation
     )
@@ -206,7 +232,7 @@ public sealed class DependentService(ServiceContext context)
         Capabilities own = context.Identity?.RightsIn(map) ?? Capabilities.Everything;
         Capabilities? asking = caller.Principal == Principal.Inside ? own : caller.Principal.RightsIn(map);
         return own.IsOperator && asking?.Cluster == Access.All && map.FindPool(pool) is { } found
-            ? new PlannedChange(ChangeKind.RemovePool, pool, found) { Waiver = waiver }
+            ? new PlannedChange(ChangeKind.RemovePool, pool, found) { Waiver = waiver, SkipsTrash = now }
             : null;
     }
 }

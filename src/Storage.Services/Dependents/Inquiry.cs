@@ -65,6 +65,9 @@ internal sealed class Inquiry(
 
     public IReadOnlyList<FoundDependent> Found => _found;
 
+    /// <summary>The ids of the pools in the trash whose volumes read from a pool that is removed.</summary>
+    public HashSet<long> NeededBy { get; } = [];
+
     /// <summary>The pools that could not be read, and whether a dependent there could have been harmed.</summary>
     public IReadOnlyList<(string Pool, string Why, bool Matters)> Gaps => _gaps;
 

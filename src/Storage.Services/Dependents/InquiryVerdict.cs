@@ -59,6 +59,14 @@ internal static class InquiryVerdict
         return [.. notices, .. gaps, .. forbidden];
     }
 
+    /// <summary>Names what was ended ahead of a change, and stays so if the change fails.</summary>
+    public static string[] EndingsOf(Inquiry inquiry, IEnumerable<FoundDependent> unsettled) =>
+        Describe(
+            inquiry,
+            inquiry.Found.Except(unsettled).Where(one => one is { Fate: DependentFate.Ends, Settle: not null }),
+            countsHidden: false
+        );
+
     /// <summary>Whether the caller may learn a dependent's name.</summary>
     public static bool MayKnow(Inquiry inquiry, FoundDependent dependent) =>
         dependent.Home is { } home

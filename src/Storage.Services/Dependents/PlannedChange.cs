@@ -59,6 +59,9 @@ internal sealed record PlannedChange(ChangeKind Kind, string Name, PoolInfo? Poo
     /// <summary>The name that a pool gets.</summary>
     public string? NewName { get; init; }
 
+    /// <summary>Whether the operator wants a pool destroyed at once.</summary>
+    public bool SkipsTrash { get; init; }
+
     /// <summary>The series of the backup that is restored; null if it has none.</summary>
     public string? Series { get; init; }
 

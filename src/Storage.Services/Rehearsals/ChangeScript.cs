@@ -44,6 +44,7 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
                     )
                     {
                         Waiver = Waiver.None,
+                        SkipsTrash = words.Contains("--now"),
                     },
                     ["pool", "set", var name, "name", var next] when name != next && map.FindPool(name) is { } pool =>
                         new PlannedChange(ChangeKind.RenamePool, name, pool) { NewName = next },

@@ -203,13 +203,15 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
     {
         var place = new VolumePlace(_record.Volume.PoolId, _record.Volume.Id);
         FoundVolume? found = await Context.Store.Lookup.FindAsync(Guid.Parse(_record.VolumeUuid), cancellation);
-        if (
-            found is null
-            && await Context.Store.Moved.ReadAsync(place, cancellation) is { IsRemoving: false, MovedTo: null }
-        )
+        if (found is null)
         {
-            // A search by name can miss a volume that is being renamed. That must not end its schedule.
-            throw new ServiceException(ErrorCode.Conflict, "the volume has no name at the moment");
+            // The volume may have moved since the last run.
+            (place, VolumeInfo? header) = await Context.Store.Moved.FollowAsync(place, cancellation);
+            if (header is { IsRemoving: false, MovedTo: null })
+            {
+                // A search by name can miss a volume that is being renamed. That must not end its schedule.
+                throw new ServiceException(ErrorCode.Conflict, "the volume has no name at the moment");
+            }
         }
 
         _record.IsPaused = found is null

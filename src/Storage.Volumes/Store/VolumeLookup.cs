@@ -19,7 +19,7 @@ public sealed record FoundVolume(VolumeInfo Info, bool IsInTrash);
 public sealed class VolumeLookup(VolumeStore store)
 {
     // A damaged header could lead in a circle.
-    private const int MostMoves = 64;
+    internal const int MostMoves = 64;
 
     /// <summary>Finds a volume by its <see cref="VolumeInfo.Uuid"/>.</summary>
     /// <returns>Null if there is no such volume.</returns>

@@ -249,7 +249,7 @@ public sealed class VolumeMover(VolumeStore store)
 
     private async ValueTask<VolumeInfo> ReadMovedAsync(VolumeInfo source, CancellationToken cancellation) =>
         await store.Headers.ReadHeaderAsync(source.MovedTo!.PoolId, source.Name, source.MovedTo.Id, cancellation)
-        ?? throw MovedVolumes.Gone(source.Name);
+        ?? throw store.Moved.Gone(source.Name, source.MovedTo);
 
     // While the volume has no name in its new place, nobody can have written to it there.
     private async ValueTask<VolumeInfo> SwitchBackAsync(

@@ -230,11 +230,27 @@ internal sealed class DependencyWorld : IDisposable
         await ShowMapAsync();
     }
 
-    public Task<bool> RemovePoolAsync(string pool, Waiver waiver = Waiver.None, ClusterServices? services = null) =>
+    public Task<bool> RemovePoolAsync(
+        string pool,
+        Waiver waiver = Waiver.None,
+        ClusterServices? services = null,
+        bool now = false
+    ) =>
         (services ?? Services).Dependents.RemovePoolAsync(
             pool,
             waiver,
-            _ => AdminAsync("PoolRemove", new Admin.PoolRemoveRequest { Name = pool, Confirmed = true }),
+            now,
+            (_, neededBy) =>
+                AdminAsync(
+                    "PoolRemove",
+                    new Admin.PoolRemoveRequest
+                    {
+                        Name = pool,
+                        Confirmed = true,
+                        Now = now,
+                        NeededBy = { neededBy },
+                    }
+                ),
             Operator,
             default
         );

@@ -28,7 +28,13 @@ public sealed class DependentServiceTests : IDisposable
             await _world.RemoveAsync("slow/removed", now: false);
             await _world.RemoveAsync("fast/middle");
             await _world.RemoveAsync(Vm, now: false);
-            Task check = Services.Dependents.CheckPoolRemovalAsync("pool", Waiver.None, _world.Operator, default);
+            Task check = Services.Dependents.CheckPoolRemovalAsync(
+                "pool",
+                Waiver.None,
+                false,
+                _world.Operator,
+                default
+            );
             string refusal = await FailsAsync(ErrorCode.InUse, check);
             Assert.Contains("'storage volume flatten slow/leaf'", refusal);
             Assert.Contains("slow/removed in the trash", refusal);
@@ -120,7 +126,7 @@ public sealed class DependentServiceTests : IDisposable
             Assert.Empty(_world.Told);
 
             Caller manager = await _world.AddIdentityAsync("manager", "cluster rw");
-            Task check = Services.Dependents.CheckPoolRemovalAsync("pool", Waiver.None, manager, default);
+            Task check = Services.Dependents.CheckPoolRemovalAsync("pool", Waiver.None, false, manager, default);
             Assert.DoesNotContain("secret", await FailsAsync(ErrorCode.InUse, check));
             Caller writer = await _world.AddIdentityAsync("writer", "volumes rw pool=pool");
             Task removal = Services.Namespaces.RemoveAsync(new() { Namespace = Space }, writer, default);
@@ -133,7 +139,14 @@ public sealed class DependentServiceTests : IDisposable
         {
             await _world.OpenTargetAsync(Space);
             Assert.False(
-                await Services.Dependents.RemovePoolAsync("pool", Waiver.None, Task.FromResult, _world.Tenant, default)
+                await Services.Dependents.RemovePoolAsync(
+                    "pool",
+                    Waiver.None,
+                    false,
+                    (isChecked, _) => Task.FromResult(isChecked),
+                    _world.Tenant,
+                    default
+                )
             );
             Assert.Equal([Space], await _world.AllowedAsync());
         });

@@ -93,9 +93,14 @@ public sealed class OsdCluster
 
     public int Primary(PgId group) => Monitor.Map.Locate(group).Primary.Value;
 
-    public ObjectClient NewClient(ulong id, Principal? principal = null, string? location = null)
+    public ObjectClient NewClient(
+        ulong id,
+        Principal? principal = null,
+        string? location = null,
+        byte level = FormatLevel.Newest
+    )
     {
-        var self = new PeerIdentity(EntityKind.Client, id, 1);
+        var self = new PeerIdentity(EntityKind.Client, id, 1) { Level = level };
         MemoryTransport transport = Network.CreateTransport($"client{id}", self, MapAuthority.Fsid);
         transport.Principal = principal ?? Principal.Anybody;
         var options = new ClientOptions
@@ -103,6 +108,7 @@ public sealed class OsdCluster
             MonitorAddresses = [Monitor.Address],
             ClientId = id,
             Location = location,
+            SeesTrash = level < FormatLevel.PoolTrash,
         };
         return new ObjectClient(Loop, transport, options, _random);
     }

@@ -21,7 +21,8 @@ internal static class BackupTargetFinder
             (List<Entry> targets, IReadOnlyList<string> unread) = await table.ListAsync(inquiry.Cancellation);
             foreach (string pool in unread)
             {
-                inquiry.AddGap(pool, $"pool {pool} does not answer");
+                // The targets that are stored in another pool lose nothing with this one.
+                inquiry.AddGap(pool, $"pool {pool} does not answer", inquiry.Change.Kind != ChangeKind.RemovePool);
             }
 
             await inquiry.ForEachAsync(inquiry.Pool, targets, target =>
@@ -72,6 +73,13 @@ internal static class BackupTargetFinder
         (DependentFate fate, string predicate) = inquiry.Change.NewName is { } name
             ? (DependentFate.Follows, $"is open to pool {name} as it was to {inquiry.Pool.Name}")
             : (DependentFate.Ends, $"is no longer open to {PlaceOf(inquiry)}");
+        if (inquiry.Change.Kind == ChangeKind.RemovePool)
+        {
+            predicate +=
+                ", even if the pool is restored ('storage volume backup target add --replace' with --allow opens it "
+                + "again)";
+        }
+
         inquiry.Add(
             new(DependentKind.BackupTarget, fate, $"backup target {target.Name} {predicate}", Settle: ChangeAsync)
         );

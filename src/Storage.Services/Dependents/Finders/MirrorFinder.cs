@@ -31,8 +31,11 @@ internal static class MirrorFinder
 
             if (isRemoved)
             {
+                string text =
+                    $"the mirroring of pool {pool} ends, even if the pool is restored ('storage mirror enable {pool}/' "
+                    + "begins it again)";
                 inquiry.Add(
-                    new(DependentKind.Mirror, DependentFate.Ends, $"the mirroring of pool {pool} ends", Settle: () =>
+                    new(DependentKind.Mirror, DependentFate.Ends, text, Settle: () =>
                         plans.PutAsync(pool, null, inquiry.Cancellation)
                     )
                 );

@@ -20,13 +20,23 @@ internal static class ScheduleFinder
 
     /// <summary>Finds the schedules of other pools whose volumes have moved into a pool.</summary>
     public static Task ReachingIntoPoolAsync(Inquiry inquiry) =>
-        NameAsync(
-            inquiry,
-            inquiry.OtherPools,
-            record => record.Volume?.PoolId == inquiry.Pool.Id,
-            DependentFate.Stays,
-            $"has no volume without pool {inquiry.Pool.Name}"
-        );
+        ScanAsync(inquiry, inquiry.OtherPools, null, async one =>
+        {
+            string predicate = $"has no volume without pool {inquiry.Pool.Name}";
+            if (one.Record.Volume?.PoolId == inquiry.Pool.Id)
+            {
+                inquiry.Add(one.With(DependentFate.Stays, predicate));
+            }
+            else if (await FindVolumeAsync(inquiry, one.Record) is { Info: var info } && info.PoolId == inquiry.Pool.Id)
+            {
+                // It has not run since the move. To pause, it must know the pool, and the old name may be gone.
+                inquiry.Add(
+                    one.With(DependentFate.Stays, predicate, () =>
+                        ChangeAsync(inquiry, one, now => now.With(record => record.Volume = VolumeReferences.Of(info)))
+                    )
+                );
+            }
+        });
 
     /// <summary>Finds the schedules of a namespace. Those that protect nothing any more go with it; a group that still
     /// has volumes refuses by itself.</summary>

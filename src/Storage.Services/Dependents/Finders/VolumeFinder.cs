@@ -157,14 +157,7 @@ internal static class VolumeFinder
             switch (inquiry.Map.WithTrash.FindPool(some.Key))
             {
                 case { Trash: not null } removed:
-                    inquiry.Add(
-                        new(
-                            DependentKind.Clone,
-                            DependentFate.Stays,
-                            $"pool {removed.Name} in the trash has clones of this pool's volumes, and they are of no "
-                                + "use without this pool"
-                        )
-                    );
+                    AddTrashedPool(inquiry, removed);
                     break;
                 case { } pool when pool.Id != inquiry.Pool.Id && generation < MostGenerations:
                     await inquiry.ForEachAsync(pool, some, child =>
@@ -173,6 +166,21 @@ internal static class VolumeFinder
                     break;
             }
         }
+    }
+
+    private static void AddTrashedPool(Inquiry inquiry, PoolInfo removed)
+    {
+        inquiry.NeededBy.Add(removed.Id);
+        string text = $"pool {removed.Name} in the trash has clones of this pool's volumes, or volumes moved from it";
+        inquiry.Add(
+            inquiry.Change.SkipsTrash || KnownSettings.PoolTrashTime.In(inquiry.Map) == TimeSpan.Zero
+                ? new(
+                    DependentKind.Clone,
+                    DependentFate.Refuses,
+                    $"{text} (run 'storage pool trash purge {removed.Id}', or restore that pool and flatten them)"
+                )
+                : new(DependentKind.Clone, DependentFate.Stays, $"{text}, so it can be restored only after this pool")
+        );
     }
 
     private static async Task AddChildAsync(
