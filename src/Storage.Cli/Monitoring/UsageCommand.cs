@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.CommandLine;
 using System.Globalization;
 using Google.Protobuf.Reflection;
@@ -46,6 +47,7 @@ internal static class UsageCommand
                         : Enum.Parse<BillGrouping>(run.Get(by)!, ignoreCase: true);
                 List<BillRow> rows = [];
                 List<string> unread = [];
+                ConcurrentBag<string> warnings = [];
                 await DataSession.RunAsync(run, cancellation, async client =>
                 {
                     using var progress = new Commands.Progress("reading");
@@ -55,10 +57,12 @@ internal static class UsageCommand
                         grouping,
                         progress.Report,
                         cancellation,
-                        unread.Add
+                        unread.Add,
+                        warnings.Add
                     );
                 });
                 Print(run, rows, ColumnsOf(grouping, rows), run.Get(csv));
+                Array.ForEach([.. warnings], ServiceCalls.Warn);
                 if (unread.Count > 0)
                 {
                     throw new OperatorException(

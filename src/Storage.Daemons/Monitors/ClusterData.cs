@@ -24,7 +24,14 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
     public OperatorBuckets Buckets { get; } = new(client, TimeProvider.System, log);
 
     // The last census may be a day old, and would bill what was removed since.
-    internal UsageArchive Usage => new(client, Buckets, token => CountAnewAsync(inAllPools: true, token));
+    internal UsageArchive Usage
+    {
+        get
+        {
+            var pools = new BilledPools(NewStore(), warn: text => log.LogWarning("records of usage: {Problem}", text));
+            return new(client, Buckets, token => CountAnewAsync(pools, token)) { Pools = pools };
+        }
+    }
 
     internal Census? LastCensus { get; private set; }
 
@@ -56,17 +63,24 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
 
     /// <summary>The last census, or a new one if so much time has passed that counting takes a hundredth of
     /// it.</summary>
-    internal async Task<Census> CountAsync(CancellationToken cancellation) =>
-        LastCensus is { } last && (DateTimeOffset.UtcNow - last.Time).Duration() < _rest
-            ? last
-            : await CountAnewAsync(inAllPools: false, cancellation);
+    internal async Task<Census> CountAsync(CancellationToken cancellation)
+    {
+        if (LastCensus is { } last && (DateTimeOffset.UtcNow - last.Time).Duration() < _rest)
+        {
+            return last;
+        }
 
-    private async Task<Census> CountAnewAsync(bool inAllPools, CancellationToken cancellation)
+        VolumeStore volumes = NewStore();
+        using var round = new PoolRound(volumes);
+        return await CountAnewAsync(new BilledPools(volumes, round), cancellation);
+    }
+
+    private VolumeStore NewStore() => new(client, TimeProvider.System, ClientSession.NewRandom());
+
+    private async Task<Census> CountAnewAsync(BilledPools pools, CancellationToken cancellation)
     {
         var watch = Stopwatch.StartNew();
-        var volumes = new VolumeStore(client, TimeProvider.System, ClientSession.NewRandom());
-        using PoolRound? round = inAllPools ? null : new PoolRound(volumes);
-        LastCensus = await Census.TakeAsync(volumes, Buckets, cancellation, round);
+        LastCensus = await Census.TakeAsync(NewStore(), Buckets, cancellation, pools);
 
         // At most a day: it may have waited for a PG.
         _rest = new TimeSpan(Math.Clamp(watch.Elapsed.Ticks * RestPerWork, s_shortestRest.Ticks, TimeSpan.TicksPerDay));

@@ -46,27 +46,28 @@ public sealed record Census(
     /// <param name="store">The volumes.</param>
     /// <param name="s3">The buckets.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <param name="round">Leaves out the pools that do not answer; null waits for all.</param>
+    /// <param name="pools">Decides which pools are left out; null waits for all that are made for volumes.</param>
     public static async Task<Census> TakeAsync(
         VolumeStore store,
         OperatorBuckets s3,
         CancellationToken cancellation,
-        PoolRound? round = null
+        BilledPools? pools = null
     )
     {
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         var all = new List<VolumeUsage>();
-        foreach (PoolInfo pool in PoolsIn(map))
+        pools ??= new BilledPools(store);
+        foreach (PoolInfo pool in BilledPools.In(map))
         {
-            all.AddRange(await (round?.TryAsync(pool, MeasureAsync) ?? MeasureAsync()) ?? []);
+            all.AddRange(await pools.TryAsync(pool, MeasureAsync) ?? []);
 
-            async Task<IEnumerable<VolumeUsage>?> MeasureAsync() =>
-                await (round?.Store ?? store).Usage.MeasureAsync(pool.Name, null, cancellation);
+            async Task<IEnumerable<VolumeUsage>?> MeasureAsync(VolumeStore through) =>
+                await through.Usage.MeasureAsync(pool.Name, null, cancellation);
         }
 
         List<(string, string?)> tenures = await VolumeListing.EachAsync(
             all.Select(one => NameOf(one).Tenant).Distinct(),
-            async tenant => (tenant, await Tenancy.FindOfVolumesAsync(store, tenant, cancellation))
+            async tenant => (tenant, await pools.FindTenureAsync(tenant, cancellation))
         );
         List<(OwnedBucket Bucket, S3Usage Holds)> buckets = await s3.CountAllAsync(cancellation);
         return new Census(store.Time.GetUtcNow(), [.. all.Where(one => one.Volume is { MovedTo: null })], buckets)
@@ -77,10 +78,6 @@ public sealed record Census(
             UncountedBuckets = (await s3.ListUncountedAsync(cancellation)).Count,
         };
     }
-
-    /// <summary>The pools whose volumes are billed. A pool takes volumes also if it was not made for them.</summary>
-    internal static IEnumerable<PoolInfo> PoolsIn(ClusterMap map) =>
-        map.VisiblePools.Where(pool => VolumeName.MayHoldVolumes(pool) || !ProtectedPools.IsOfS3(pool));
 
     /// <summary>The space of an hour, as far as that has passed, if everything had its present size since it was
     /// made.</summary>

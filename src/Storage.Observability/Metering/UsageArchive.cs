@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
+using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.S3.Users;
-using Storage.Volumes;
 
 namespace Storage.Observability;
 
@@ -25,15 +25,15 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
     private readonly UsageBucket _bucket = new(s3, client.Map!.Fsid);
     private Census? _sizes;
 
-    /// <summary>Leaves out the ledgers of pools that do not answer; null waits for all. Only for reading.</summary>
-    internal PoolRound? Round { get; init; }
+    /// <summary>Decides whose ledgers are left out. What they hold is entered when an hour is next closed.</summary>
+    public BilledPools Pools { get; init; } = new(new VolumeStore(client, TimeProvider.System, new Random()));
 
     /// <summary>Writes the records of all hours that are over, and removes those older than 13 months.</summary>
     public async Task CloseAsync(DateTimeOffset now, CancellationToken cancellation)
     {
         long present = UsageKey.HourOf(now);
         await _bucket.CreateAsync(cancellation);
-        List<(long Pool, UsageRecord Record)> ledger = await ReadLedgersAsync(cancellation);
+        List<(PoolInfo Pool, UsageRecord Record)> ledger = await ReadLedgersAsync(cancellation);
         ILookup<long, UsageRecord> entered = ledger.ToLookup(entry => entry.Record.Key.Hour, entry => entry.Record);
         SortedSet<long> closed = await _bucket.ListAsync(cancellation);
         foreach (long hour in OpenHours(closed, entered, present).Where(hour => hour < present))
@@ -47,13 +47,17 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
         }
 
         foreach (
-            long pool in ledger
+            PoolInfo pool in ledger
                 .Where(entry => entry.Record.Key.Hour < present - HoursInLedger)
                 .Select(entry => entry.Pool)
-                .Distinct()
+                .DistinctBy(pool => pool.Id)
         )
         {
-            await UsageLedger.ForgetAsync(client, pool, present - HoursInLedger, cancellation);
+            await Pools.TryAsync<PoolInfo>(pool, async through =>
+            {
+                await UsageLedger.ForgetAsync(through.Client, pool.Id, present - HoursInLedger, cancellation);
+                return pool;
+            });
         }
 
         long oldest = UsageKey.HourOf(
@@ -141,18 +145,18 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
                     .Where(record => record.Key.Owner != UsageBucket.Owner),
             ];
 
-    private async Task<List<(long Pool, UsageRecord Record)>> ReadLedgersAsync(CancellationToken cancellation)
+    private async Task<List<(PoolInfo Pool, UsageRecord Record)>> ReadLedgersAsync(CancellationToken cancellation)
     {
-        var all = new List<(long, UsageRecord)>();
+        var all = new List<(PoolInfo, UsageRecord)>();
         foreach (
-            PoolInfo pool in Census.PoolsIn(client.Map!).Union(client.Map!.Pools.Where(pool => pool.Id == s3.IndexPool))
+            PoolInfo pool in BilledPools.In(client.Map!).Union(client.Map!.Pools.Where(pool => pool.Id == s3.IndexPool))
         )
         {
-            all.AddRange(await (Round?.TryAsync(pool, ReadLedgerAsync) ?? ReadLedgerAsync()) ?? []);
+            all.AddRange(await Pools.TryAsync(pool, ReadLedgerAsync) ?? []);
 
-            async Task<IEnumerable<(long, UsageRecord)>?> ReadLedgerAsync() =>
-                (await UsageLedger.ReadAsync(Round?.Store.Client ?? client, pool.Id, cancellation)).Select(entry =>
-                    (pool.Id, new UsageRecord(entry.Key, entry.Value))
+            async Task<IEnumerable<(PoolInfo, UsageRecord)>?> ReadLedgerAsync(VolumeStore through) =>
+                (await UsageLedger.ReadAsync(through.Client, pool.Id, cancellation)).Select(entry =>
+                    (pool, new UsageRecord(entry.Key, entry.Value))
                 );
         }
 

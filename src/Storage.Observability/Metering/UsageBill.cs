@@ -34,13 +34,15 @@ public static class UsageBill
     /// <param name="progress">Takes the share of the month that is read, from 0 to 1.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <param name="leftOut">Told each pool that does not answer, whose tenants then get no rows; null waits.</param>
+    /// <param name="warn">Told of each pool that is not for volumes and cannot be read. Its recorded rows stay.</param>
     public static Task<List<BillRow>> MakeAsync(
         IObjectClient client,
         DateOnly month,
         BillGrouping by,
         Action<double> progress,
         CancellationToken cancellation,
-        Action<string>? leftOut = null
+        Action<string>? leftOut = null,
+        Action<string>? warn = null
     ) =>
         MakeAsync(
             new VolumeStore(client, TimeProvider.System, new Random()),
@@ -48,7 +50,8 @@ public static class UsageBill
             by,
             progress,
             cancellation,
-            leftOut
+            leftOut,
+            warn
         );
 
     /// <summary>The same with a store's client and clock.</summary>
@@ -58,16 +61,18 @@ public static class UsageBill
         BillGrouping by,
         Action<double> progress,
         CancellationToken cancellation,
-        Action<string>? leftOut = null
+        Action<string>? leftOut = null,
+        Action<string>? warn = null
     )
     {
         using PoolRound? round = leftOut is null ? null : new PoolRound(volumes);
         var buckets = new OperatorBuckets(volumes.Client, volumes.Time, NullLogger.Instance);
+        var pools = new BilledPools(volumes, round, warn);
         var archive = new UsageArchive(volumes.Client, buckets, token =>
-            Census.TakeAsync(volumes, buckets, token, round)
+            Census.TakeAsync(volumes, buckets, token, pools)
         )
         {
-            Round = round,
+            Pools = pools,
         };
         var from = new DateTimeOffset(month.Year, month.Month, 1, 0, 0, 0, default);
         DateTimeOffset to = from.AddMonths(1);
@@ -104,7 +109,7 @@ public static class UsageBill
                     owner,
                     [.. rows.Select(row => row.Key.Tenure ?? "").Distinct()],
                     kind == UsageKey.Volume
-                        ? await Tenancy.FindOfVolumesAsync(volumes, owner, cancellation)
+                        ? await pools.FindTenureAsync(owner, cancellation)
                         : await Tenancy.FindOfBucketsAsync(buckets, owner, cancellation)
                 );
                 return rows.Select(row =>

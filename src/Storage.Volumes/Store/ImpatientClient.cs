@@ -13,20 +13,48 @@ namespace Storage.Volumes;
 /// <param name="silences">What earlier rounds have found.</param>
 internal sealed class ImpatientClient(IObjectClient client, TimeProvider time, TimeSpan patience, PoolSilences silences)
     : ForwardingClient(client),
+        IObjectClient,
         IDisposable
 {
     // One request may need several rounds, and should not wait for the same pool in each.
     private static readonly TimeSpan s_afterSilence = TimeSpan.FromMilliseconds(500);
 
     private readonly ConcurrentDictionary<long, CancellationTokenSource> _givenUp = [];
+    private readonly IObjectClient _inner = client;
+
+    /// <summary>Whether each page of a listing has the limit too.</summary>
+    public bool LimitsListings { get; set; }
 
     /// <inheritdoc/>
-    public override async ValueTask<OperationResult> ExecuteAsync(
+    public override ValueTask<OperationResult> ExecuteAsync(
         long pool,
         string objectName,
         ObjectOperation operation,
         OperationContext context,
         CancellationToken cancellation = default
+    ) => LimitAsync(pool, limited => _inner.ExecuteAsync(pool, objectName, operation, context, limited), cancellation);
+
+    ValueTask<StoredPage> IObjectClient.ListStoredAsync(long pool, StoredQuery query, CancellationToken cancellation) =>
+        LimitsListings
+            ? LimitAsync(pool, limited => _inner.ListStoredAsync(pool, query, limited), cancellation)
+            : _inner.ListStoredAsync(pool, query, cancellation);
+
+    /// <summary>Starts a pool's time limit with a read whose answer nobody needs.</summary>
+    public void Probe(long pool, string objectName) => ProbeAsync(pool, objectName).Watch();
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        foreach (CancellationTokenSource pool in _givenUp.Values)
+        {
+            pool.Cancel();
+        }
+    }
+
+    private async ValueTask<T> LimitAsync<T>(
+        long pool,
+        Func<CancellationToken, ValueTask<T>> call,
+        CancellationToken cancellation
     )
     {
         CancellationTokenSource givenUp = _givenUp.GetOrAdd(pool, static _ => new CancellationTokenSource());
@@ -41,7 +69,7 @@ internal sealed class ImpatientClient(IObjectClient client, TimeProvider time, T
         try
         {
             either.Token.ThrowIfCancellationRequested();
-            return await base.ExecuteAsync(pool, objectName, operation, context, either.Token);
+            return await call(either.Token);
         }
         catch (OperationCanceledException)
             when (givenUp.IsCancellationRequested && !cancellation.IsCancellationRequested)
@@ -58,18 +86,6 @@ internal sealed class ImpatientClient(IObjectClient client, TimeProvider time, T
             }
 
             givenUp.Cancel();
-        }
-    }
-
-    /// <summary>Starts a pool's time limit with a read whose answer nobody needs.</summary>
-    public void Probe(long pool, string objectName) => ProbeAsync(pool, objectName).Watch();
-
-    /// <inheritdoc/>
-    public void Dispose()
-    {
-        foreach (CancellationTokenSource pool in _givenUp.Values)
-        {
-            pool.Cancel();
         }
     }
 

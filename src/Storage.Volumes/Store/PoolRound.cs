@@ -37,6 +37,14 @@ public sealed class PoolRound : IDisposable
     /// <summary>The store for the round's work. Its operations throw <see cref="SilentPoolException"/>.</summary>
     public VolumeStore Store { get; }
 
+    /// <summary>Whether each page of a listing of what is stored has the limit too. It takes longer than an operation,
+    /// and asks PGs that no operation may reach.</summary>
+    public bool LimitsListings
+    {
+        get => _client.LimitsListings;
+        init => _client.LimitsListings = value;
+    }
+
     /// <summary>The names of the pools that were left out because they do not answer, sorted.</summary>
     public IReadOnlyList<string> Unread
     {
