@@ -6,7 +6,7 @@ using Storage.Services;
 
 namespace Storage.Cli.Commands;
 
-/// <summary>Warns on standard error before a command stops clients, and asks if a person is at a terminal. So scripts
+/// <summary>Warns on standard error before a command stops clients, and asks if a person has typed it. So scripts
 /// keep their output and their exit codes.</summary>
 /// <param name="run">The command.</param>
 internal sealed class OutagePrompt(Invocation run)
@@ -60,6 +60,8 @@ internal sealed class OutagePrompt(Invocation run)
             return;
         }
 
+        // The option of confirmation would overrule the guards of data too, so it is not advised.
+        ServiceCalls.Warn("to skip this question, end the command with </dev/null");
         string answer = await Task.Run(() => Terminal.Ask("Go on? [y/N] ", echoes: true), cancellation)
             .WaitAsync(cancellation);
         if (answer.Trim().ToUpperInvariant() is not ("Y" or "YES"))
@@ -72,7 +74,7 @@ internal sealed class OutagePrompt(Invocation run)
         !Console.IsInputRedirected
         && !Console.IsOutputRedirected
         && !Console.IsErrorRedirected
-        && JobControl.IsInForeground();
+        && JobControl.WasTyped();
 
     private async Task JudgeAsync(string method, IMessage request, CancellationToken cancellation) =>
         await AnnounceAsync(await Check.OfRequestAsync(method, request, cancellation), cancellation);
