@@ -52,6 +52,8 @@ public sealed class QueryParameterTests : IAsyncLifetime
     [InlineData("GET /box?list-type=2&v=1", 200)]
     [InlineData("GET /box?versioning&withUpdatedAt=true", 200)]
     [InlineData("GET /box/k?tagging&v=1", 200)]
+    [InlineData("GET /box/k?action=view", 200)]
+    [InlineData("GET /?Action=DeleteAccessKey&AccessKeyId=A&Version=2010-05-08", 501)]
     [InlineData("GET /?list-type=2", 501)]
     [InlineData("GET /box?events=s3%3AObjectCreated", 501)]
     [InlineData("GET /box?continuation-token=a", 501)]

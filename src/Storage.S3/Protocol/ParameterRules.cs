@@ -19,7 +19,9 @@ internal static class ParameterRules
         "abac analytics events max-directory-buckets metadataConfiguration metadataInventoryTable "
         + "metadataJournalTable metadataTable metrics replication-check replication-metrics replication-reset "
         + "replication-reset-status session";
-    private const string UnservedOfService = "usage";
+
+    // Action belongs to IAM and STS, which are served only by POST.
+    private const string UnservedOfService = "Action usage";
 
     // A virtual-host address whose domain the gateway does not know arrives with too short a path. So each scope also
     // has the names of the scopes below it; else a list of buckets could pass for an empty list of objects.
