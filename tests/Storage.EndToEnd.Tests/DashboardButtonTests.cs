@@ -43,7 +43,8 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         await PressAsync("s3 user suspend&name=knob", "Failed", "all requests of knob");
         await PressAsync("s3 user suspend&name=knob&insist=1", "Done", "suspended");
         await PressAsync("s3 user resume&name=knob", "Done", "resumed");
-        await PressAsync("s3 user rm&name=knob", "Done", "removed");
+        await PressAsync("s3 user rm&name=knob", "Failed", "all requests of knob");
+        await PressAsync("s3 user rm&name=knob&insist=1", "Done", "removed");
 
         await PressAsync("osd in&osd=osd.0", "Done", "already in");
         await PressAsync("osd safe-to-destroy&osd=0", "Failed", "osd.0");

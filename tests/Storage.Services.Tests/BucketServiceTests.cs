@@ -4,6 +4,7 @@ using Google.Protobuf.Reflection;
 using Microsoft.Extensions.Logging.Abstractions;
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Contracts;
 using Storage.Messaging;
 using Storage.S3.Authentication;
@@ -181,6 +182,50 @@ public sealed class BucketServiceTests
                 return await change();
             }
         }
+    }
+
+    [Fact]
+    public async Task OnlyWhatWouldStopAUsersClientsIsAnnounced()
+    {
+        Caller cautious = s_self with { Announce = outage => throw new OperatorException(outage.Effects[0]) };
+        S3UserInfo alice = await Users.CreateAsync(new() { Id = "alice" }, s_self, default);
+        await CreateAsync("bob", "photos");
+        await Users.RemoveKeyAsync(new() { User = "alice", AccessKey = "NONE" }, cautious, default);
+        await Users.RemoveAsync(new() { User = "nobody" }, cautious, default);
+        await SetPolicyAsync(Policy);
+        Assert.Equal(
+            ErrorCode.NotFound,
+            await CodeAsync(() => Users.SuspendAsync(new() { User = "nobody" }, cautious, default))
+        );
+        Assert.Equal(
+            ErrorCode.Refused,
+            await CodeAsync(() => Users.RemoveAsync(new() { User = "bob" }, cautious, default))
+        );
+
+        await CalledOffAsync(
+            alice.AccessKey,
+            Users.RemoveKeyAsync(new() { User = "alice", AccessKey = alice.AccessKey }, cautious, default)
+        );
+        await CalledOffAsync("all requests of alice", Users.RemoveAsync(new() { User = "alice" }, cautious, default));
+        await CalledOffAsync("denies", SetPolicyAsync(Policy.Replace("Allow", "Deny", StringComparison.Ordinal)));
+        Assert.Equal(alice.Keys, (await Users.GetAsync(new() { User = "alice" }, s_self, default)).Keys);
+        S3PolicyPage kept = await Users.ListPoliciesAsync(new() { User = "alice" }, s_self, default);
+        Assert.Equal(Policy, Assert.Single(kept.Policies).Document);
+
+        Task SetPolicyAsync(string document) =>
+            Users.SetPolicyAsync(
+                new()
+                {
+                    User = "alice",
+                    Name = "p",
+                    Document = document,
+                },
+                cautious,
+                default
+            );
+
+        static async Task CalledOffAsync(string warning, Task change) =>
+            Assert.Contains(warning, (await Assert.ThrowsAsync<OperatorException>(() => change)).Message);
     }
 
     [Fact]

@@ -54,6 +54,9 @@ internal sealed class PolicyDocument
     /// <summary>Whether it gives something to everybody.</summary>
     internal bool IsPublic { get; }
 
+    /// <summary>Whether it takes something away.</summary>
+    internal bool HasDenial => _statements.Any(statement => statement.IsDenial);
+
     /// <summary>The ARNs of the users, roles and sessions that it names as principals.</summary>
     internal IEnumerable<string> Identities => _statements.SelectMany(statement => statement.Identities).Distinct();
 

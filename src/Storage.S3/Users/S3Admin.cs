@@ -71,9 +71,15 @@ public sealed class S3Admin
     /// <param name="user">Id, or TENANT$ID.</param>
     /// <param name="accessKey">The key.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="before">Awaited once the key is found; it calls the removal off by throwing.</param>
     /// <returns>When it is removed.</returns>
     /// <exception cref="S3AdminException">There is no such user, or it has no such key.</exception>
-    public async ValueTask RemoveKeyAsync(string user, string accessKey, CancellationToken cancellation)
+    public async ValueTask RemoveKeyAsync(
+        string user,
+        string accessKey,
+        CancellationToken cancellation,
+        Func<Task>? before = null
+    )
     {
         S3User found = await ExpectAsync(user, cancellation);
 
@@ -87,6 +93,7 @@ public sealed class S3Admin
             );
         }
 
+        await (before?.Invoke() ?? Task.CompletedTask);
         if (
             record?.Identity is { } id
             && await _identities.FindByIdAsync(user, IdentityKind.User, id, cancellation) is { } holder
@@ -190,9 +197,16 @@ public sealed class S3Admin
     /// <param name="name">The policy's name, of up to 128 characters.</param>
     /// <param name="policy">The policy, or null to remove it.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="beforeDenial">Awaited if the policy has a Deny; it calls the change off by throwing.</param>
     /// <returns>When it is done; gateways obey after 10 seconds.</returns>
     /// <exception cref="S3AdminException">There is no such user, or the policy is refused.</exception>
-    public async ValueTask SetPolicyAsync(string user, string name, string? policy, CancellationToken cancellation)
+    public async ValueTask SetPolicyAsync(
+        string user,
+        string name,
+        string? policy,
+        CancellationToken cancellation,
+        Func<Task>? beforeDenial = null
+    )
     {
         await ExpectAsync(user, cancellation);
         if (policy is not null && name.Length > IamLimits.PolicyNameLength)
@@ -205,9 +219,9 @@ public sealed class S3Admin
 
         try
         {
-            if (policy is not null)
+            if (policy is not null && PolicyDocument.ParseNew(policy, PolicyKind.Identity).HasDenial)
             {
-                PolicyDocument.ParseNew(policy, PolicyKind.Identity);
+                await (beforeDenial?.Invoke() ?? Task.CompletedTask);
             }
 
             await _identities.FindGrantsAsync(user, cancellation);

@@ -232,9 +232,10 @@ public sealed class UserStore : IUserNames
     /// have granted it does not pass to a later user of its id.</summary>
     /// <param name="fullId">Id, or TENANT$ID.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="before">Awaited if the user can be removed; it calls that off by throwing.</param>
     /// <returns>False if there is no such user.</returns>
     /// <exception cref="S3AdminException">The user owns buckets.</exception>
-    public async ValueTask<bool> RemoveAsync(string fullId, CancellationToken cancellation)
+    public async ValueTask<bool> RemoveAsync(string fullId, CancellationToken cancellation, Func<Task>? before = null)
     {
         if (await FindAsync(fullId, cancellation) is not { } user)
         {
@@ -249,6 +250,8 @@ public sealed class UserStore : IUserNames
                     + $"out with 'storage s3 user suspend {fullId}'"
             );
         }
+
+        await (before?.Invoke() ?? Task.CompletedTask);
 
         // From here on it gets no bucket, and the same command goes on where this one stops.
         ObjectOperation mark = new ObjectOperation()

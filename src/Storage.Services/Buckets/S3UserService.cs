@@ -99,7 +99,8 @@ public sealed class S3UserService
             caller,
             async () =>
             {
-                bool existed = await _s3.Users.RemoveAsync(S3Fields.User(request.User), cancellation);
+                string user = S3Fields.User(request.User);
+                bool existed = await _s3.Users.RemoveAsync(user, cancellation, () => BeforeShutOutAsync(caller, user));
                 return existed || !request.MustExist ? new Empty() : throw NoUser(request.User);
             },
             cancellation
@@ -138,11 +139,13 @@ public sealed class S3UserService
             {
                 string user = S3Fields.User(request.User);
                 string key = S3Fields.Name(request.AccessKey, "an access key");
-                await caller.BeforeAsync($"all requests that are signed with the key {key} would fail");
                 await S3Context.RemoveAsync(request.MustExist, () =>
-                    _s3.Admin.RemoveKeyAsync(user, key, cancellation).AsTask()
+                    _s3.Admin.RemoveKeyAsync(user, key, cancellation, AnnounceAsync).AsTask()
                 );
                 return new Empty();
+
+                Task AnnounceAsync() =>
+                    caller.BeforeAsync($"all requests that are signed with the key {key} would fail");
             },
             cancellation
         );
@@ -154,7 +157,10 @@ public sealed class S3UserService
             async () =>
             {
                 string document = S3Fields.Text(request.Document, "a policy", 1 << 20);
-                await _s3.Admin.SetPolicyAsync(S3Fields.User(request.User), request.Name, document, cancellation);
+                string user = S3Fields.User(request.User);
+                await _s3.Admin.SetPolicyAsync(user, request.Name, document, cancellation, () =>
+                    caller.BeforeAsync($"the requests of {user} that this policy denies would fail")
+                );
                 return new Empty();
             },
             cancellation
@@ -284,15 +290,18 @@ public sealed class S3UserService
             async () =>
             {
                 string user = S3Fields.User(request.User);
-                if (isSuspended)
+                if (isSuspended && await _s3.Users.FindAsync(user, cancellation) is { IsSuspended: false })
                 {
-                    await caller.BeforeAsync($"all requests of {user} and of its IAM users and roles would fail");
+                    await BeforeShutOutAsync(caller, user);
                 }
 
                 return Describe(await _s3.Admin.SetSuspendedAsync(user, isSuspended, cancellation), withSecrets: false);
             },
             cancellation
         );
+
+    private static Task BeforeShutOutAsync(Caller caller, string user) =>
+        caller.BeforeAsync($"all requests of {user} and of its IAM users and roles would fail");
 
     private static bool IsCreatedBy(S3User user, CreateS3UserRequest request) =>
         user.DisplayName == (request.DisplayName.Length > 0 ? request.DisplayName : request.Id)
