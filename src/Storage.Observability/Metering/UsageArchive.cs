@@ -154,10 +154,11 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
         {
             all.AddRange(await Pools.TryAsync(pool, ReadLedgerAsync) ?? []);
 
-            async Task<IEnumerable<(PoolInfo, UsageRecord)>?> ReadLedgerAsync(VolumeStore through) =>
-                (await UsageLedger.ReadAsync(through.Client, pool.Id, cancellation)).Select(entry =>
-                    (pool, new UsageRecord(entry.Key, entry.Value))
-                );
+            // A list, so that a foreign key is met in here.
+            async Task<List<(PoolInfo, UsageRecord)>?> ReadLedgerAsync(VolumeStore through) =>
+                (await UsageLedger.ReadAsync(through.Client, pool.Id, cancellation))
+                    .Select(entry => (pool, new UsageRecord(entry.Key, entry.Value)))
+                    .ToList();
         }
 
         return all;
