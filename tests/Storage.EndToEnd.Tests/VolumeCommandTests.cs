@@ -182,19 +182,23 @@ public sealed class VolumeCommandTests(ClusterFixture cluster)
             """
         );
 
-    [Fact]
+    [FactWith("curl", "jq")]
     public Task AKilledCopyIsRepeatedAndLeavesNoSnapshot() =>
         RunAsync(
             """
             head -c 96M /dev/urandom >one; fill $v
+            api=$(storage endpoints --json | jq -r .api_socket)
+            ask() { curl -sSf --unix-socket "$api" "http://localhost/v1/volumes/get?volume=$v"; }
+            has_snapshot() { ask | grep '"name":"copy-'; }
+            ask >/dev/null # the API starts at its first call
             "$root/cluster/storage" --data "$data" volume copy $v $v-copy &
-            has_snapshot() { storage volume info $v --json | grep '"name": "copy-'; }
 
-            # The copy runs only for moments, between which it is asked how far it has come.
+            # The copy runs only for moments, between which it is asked how far it has come. A command would take so
+            # long to ask that a gateway might take the stopped copy for dead, and finish it.
             while kill -STOP $! && ! has_snapshot; do kill -CONT $!; sleep 0.05; done
             kill -9 $!
             storage volume copy $v $v-copy
-            refused has_snapshot
+            ask | jq -e '.snapshots == []'
             holds $v-copy one
             storage volume rm $v --now; storage volume rm $v-copy --now
             """
