@@ -30,7 +30,8 @@ public sealed partial class PackageTests(ClusterFixture cluster)
                 "-v",
                 "q",
                 "-nologo",
-                "-p:Translate=most"
+                "-p:Translate=most",
+                "-p:GenerateDocumentationFile=true" // the library ships it, and tests/run alone does not make it
             );
         }
 
