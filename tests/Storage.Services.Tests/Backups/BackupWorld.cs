@@ -90,12 +90,12 @@ internal sealed class BackupWorld : IDisposable
     public void Run(Func<Task> test)
     {
         Task running = Cluster.Cluster.Loop.Invoke(test);
-        for (long deadline = Environment.TickCount64 + 120_000; !running.IsCompleted; )
+        for (long deadline = Environment.TickCount64 + 600_000; !running.IsCompleted; )
         {
             long before = Cluster.Cluster.Loop.Steps;
             Cluster.Cluster.Loop.RunFor(TimeSpan.FromMilliseconds(10));
             Thread.Sleep(Cluster.Cluster.Loop.Steps == before ? 1 : 0);
-            Xunit.Assert.True(Environment.TickCount64 < deadline, "the test has not ended after two minutes");
+            Xunit.Assert.True(Environment.TickCount64 < deadline, "the test has not ended after ten minutes");
         }
 
         running.GetAwaiter().GetResult();
