@@ -5,6 +5,8 @@ namespace Storage.Volumes;
 /// <summary>Grows and shrinks volumes.</summary>
 public sealed class VolumeResizer(VolumeStore store)
 {
+    private const int MostAttempts = 5;
+
     /// <inheritdoc cref="VolumeStore.ResizeAsync"/>
     internal async ValueTask<VolumeInfo> ResizeAsync(
         VolumeName name,
@@ -45,10 +47,33 @@ public sealed class VolumeResizer(VolumeStore store)
             return await ShrinkAsync(new Volume(store.Client, info, null, store), size, cancellation);
         }
 
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                return await GrowAsync(info, size, cancellation);
+            }
+            catch (VolumeException e) when (e.Problem == VolumeProblem.Conflict && attempt < MostAttempts)
+            {
+                // Mirrors and schedules take and remove snapshots at any time, which is no reason to refuse.
+                VolumeInfo now = await store.Headers.RereadAsync(info, cancellation);
+                if (now.Size != info.Size || now.DataOffset != info.DataOffset)
+                {
+                    throw;
+                }
+
+                store.Guards.RefuseUnlessWhole(now);
+                info = now;
+            }
+        }
+    }
+
+    private async ValueTask<VolumeInfo> GrowAsync(VolumeInfo info, long size, CancellationToken cancellation)
+    {
         if (store.HasAuthority)
         {
             // It may be one that shrinks the volume.
-            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, info), name, cancellation);
+            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, info), info.Name, cancellation);
         }
 
         VolumeInfo after = info with { Size = size };
