@@ -1,12 +1,15 @@
 """What a run of 'tests/soak all' has found so far, kept in a folder so that the next call can go on."""
 
+import contextlib
+import fcntl
 import json
 import random
 import shutil
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from typing import Any
 
 from .parts import Part
 
@@ -33,37 +36,45 @@ class Result:
 
 
 class Progress:
-    """The first seed and the results in `folder`. Until a run has begun there, `seed` is None."""
+    """The first seed and the results in `folder`. Other calls may add results meanwhile, so none is kept here."""
 
     def __init__(self, folder: Path) -> None:
         self._file, self._logs = folder / "results.json", folder / "logs"
-        saved = json.loads(self._file.read_text()) if self._file.exists() else {"seed": None, "results": {}}
-        self.seed: int | None = saved["seed"]
-        self._results = {name: Result(**fields) for name, fields in saved["results"].items()}
 
-    def begin(self) -> None:
-        """Forgets all results and logs, and draws a first seed."""
-        # It lies beyond the seeds of the other tests, and the ranges that begin at it fit into 31 bits.
-        self.seed, self._results = random.randrange(10**6, 10**9), {}
-        self._save()
-        if self._logs.exists():
-            shutil.rmtree(self._logs)
+    @property
+    def seed(self) -> int | None:
+        """It is None until a run has begun."""
+        return self._read()["seed"]
+
+    def begin(self, anew: bool) -> None:
+        """Draws a first seed if there is none. `anew` forgets the seed, all results and all logs first."""
+        with self._changing() as saved:
+            if anew or saved["seed"] is None:
+                # It lies beyond the seeds of the other tests, and the ranges that begin at it fit into 31 bits.
+                saved.update(seed=random.randrange(10**6, 10**9), results={})
+                if self._logs.exists():
+                    shutil.rmtree(self._logs)
+                self._logs.mkdir()
+
+    def claim_file(self, part: Part) -> Path:
+        """The call that runs the part holds a lock on this file."""
+        return self._logs / f".{part.name}.lock"
 
     def result_of(self, part: Part) -> Result:
         """A result counts only for the command that gave it: a part may get other arguments, such as a new bug."""
-        result = self._results.get(part.name, Result(NOT_RUN, part.line))
+        fields = self._read()["results"].get(part.name)
+        result = Result(**fields) if fields else Result(NOT_RUN, part.line)
         is_same = result.command == part.line
         return result if is_same else Result(NOT_RUN, part.line, earlier_failures=result.failure_logs)
 
     def new_log(self, part: Part) -> Path:
         """A file for the part's output that no recorded failure names."""
-        self._logs.mkdir(exist_ok=True)
         failures = len(self.result_of(part).failure_logs)
         return self._logs / (f"{part.name}.try{failures + 1}.log" if failures else f"{part.name}.log")
 
     def record(self, part: Part, result: Result) -> None:
-        self._results[part.name] = result
-        self._save()
+        with self._changing() as saved:
+            saved["results"][part.name] = asdict(result)
 
     def exit_code(self, parts: Sequence[Part]) -> int:
         outcomes = {self.result_of(part).outcome for part in parts}
@@ -88,11 +99,18 @@ class Progress:
         start = "No run has begun" if self.seed is None else f"First seed {self.seed}"
         return "\n".join([*lines, "", f"{start}; the checkout is at {commit}.", summary])
 
-    def _save(self) -> None:
-        results = {name: asdict(result) for name, result in self._results.items()}
-        draft = self._file.with_suffix(".new")
-        draft.write_text(json.dumps({"seed": self.seed, "results": results}, indent=2))
-        draft.replace(self._file)
+    def _read(self) -> dict[str, Any]:
+        return json.loads(self._file.read_text()) if self._file.exists() else {"seed": None, "results": {}}
+
+    @contextlib.contextmanager
+    def _changing(self) -> Iterator[dict[str, Any]]:
+        with self._file.with_suffix(".lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            saved = self._read()
+            yield saved
+            draft = self._file.with_suffix(".new")
+            draft.write_text(json.dumps(saved, indent=2))
+            draft.replace(self._file)
 
 
 def _notes(result: Result, commit: str) -> list[str]:

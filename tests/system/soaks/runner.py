@@ -3,6 +3,8 @@
 SIGINT and SIGTERM end the running part and its clusters. The next call goes on with the parts that have not run, and
 then repeats those that have failed. Results and logs are kept in $SOAK_DIR/storage-soak-all, or in out/soak.
 
+Several calls may run side by side, each with a $PORT_BASE of its own, 1000 apart. They share the parts and the results.
+
 The exit code is 0 if every part has passed, 1 if one has failed, and otherwise 3: some have not run or could not run.
 """
 
@@ -14,6 +16,7 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import TextIO
 
 from kit import ROOT, Failure, run
 
@@ -39,14 +42,12 @@ def main(arguments: Sequence[str], soaks: Callable[[int], list[Soak]], launcher:
     else:
         folder.mkdir(parents=True, exist_ok=True)
         with (folder / "lock").open("w") as lock:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                print(f"tests/soak all: another run uses {folder}; --status shows its results", file=sys.stderr)
+            if options.restart and not _lock_at_once(lock):
+                print(f"tests/soak all: another run uses {folder}; end it before --restart", file=sys.stderr)
                 return 2
             progress = Progress(folder)
-            if options.restart or progress.seed is None:
-                progress.begin()
+            progress.begin(anew=options.restart)
+            fcntl.flock(lock, fcntl.LOCK_SH)
             _run_parts(parts_of(progress), progress, options.minutes)
     parts = parts_of(progress)
     print(progress.as_json(parts, _commit()) if options.json else progress.as_table(parts, _commit()))
@@ -76,23 +77,38 @@ def _parse(arguments: Sequence[str], names: list[str]) -> argparse.Namespace:
 
 def _run_parts(parts: list[Part], progress: Progress, minutes: float) -> None:
     supervisor, end = Supervisor(), time.monotonic() + minutes * 60
-    waiting = [part for part in parts if progress.result_of(part).outcome != PASSED]
+    at_start = {part.name: progress.result_of(part) for part in parts}
+    waiting = [part for part in parts if at_start[part.name].outcome != PASSED]
     # Failed parts come last, or a series of short calls would repeat them and never reach the others.
-    for part in sorted(waiting, key=lambda part: (progress.result_of(part).outcome == FAILED, part.minutes)):
-        if supervisor.stop_signal:
-            break
-        before = progress.result_of(part)
-        if missing := [f"needs {need.what}: {need.remedy}" for need in part.needs if not need.is_met()]:
-            if before.outcome != FAILED and not supervisor.stop_signal:  # a signal also ends the probe of a need
-                reason = "\n".join(missing)
-                result = Result(COULD_NOT_RUN, part.line, reason=reason, earlier_failures=before.earlier_failures)
-                progress.record(part, result)
-        elif time.monotonic() + part.minutes * 60 <= end:
-            if not _run_part(part, progress, supervisor):
+    for part in sorted(waiting, key=lambda part: (at_start[part.name].outcome == FAILED, part.minutes)):
+        with progress.claim_file(part).open("w") as claim:
+            is_ours = _lock_at_once(claim) and progress.result_of(part) == at_start[part.name]
+            if supervisor.stop_signal or (is_ours and not _try_part(part, progress, supervisor, end)):
                 break
-        elif before.outcome == COULD_NOT_RUN:  # it could now, but it does not fit
-            progress.record(part, Result(NOT_RUN, part.line, earlier_failures=before.earlier_failures))
     print()
+
+
+def _lock_at_once(file: TextIO) -> bool:
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def _try_part(part: Part, progress: Progress, supervisor: Supervisor, end: float) -> bool:
+    """Runs the part if it can, and would usually be over at `end`. Returns whether the next part may run."""
+    before = progress.result_of(part)
+    if missing := [f"needs {need.what}: {need.remedy}" for need in part.needs if not need.is_met()]:
+        if before.outcome != FAILED and not supervisor.stop_signal:  # a signal also ends the probe of a need
+            reason = "\n".join(missing)
+            result = Result(COULD_NOT_RUN, part.line, reason=reason, earlier_failures=before.earlier_failures)
+            progress.record(part, result)
+    elif time.monotonic() + part.minutes * 60 <= end:
+        return _run_part(part, progress, supervisor)
+    elif before.outcome == COULD_NOT_RUN:  # it could now, but it does not fit
+        progress.record(part, Result(NOT_RUN, part.line, earlier_failures=before.earlier_failures))
+    return True
 
 
 def _run_part(part: Part, progress: Progress, supervisor: Supervisor) -> bool:

@@ -23,6 +23,7 @@ FAKE = """
     echo "$*" >>calls
     echo "output of $1"
     if [ -e "$1.hangs" ]; then
+        echo $$ >"$1.hangs"
         touch "$SOAK_DIR/cluster"
         setsid --fork sh -c 'trap "" INT TERM; echo $$ >daemon.new; mv daemon.new daemon; exec sleep 600'
         exec sleep 600
@@ -89,7 +90,7 @@ class RunnerTests(unittest.TestCase):
         for number in signal.SIGINT, signal.SIGTERM:
             process = self.start()
             daemon = self.daemon()
-            self.assertIn("another run uses", self.all(code=2))
+            self.assertIn("another run uses", self.all("--restart", code=2))
             process.send_signal(number)
             self.assertIn("1 passed, 0 failed, 0 could not run, 3 not run", self.finish(process, 3))
             self.assertFalse(daemon.exists())
@@ -100,6 +101,16 @@ class RunnerTests(unittest.TestCase):
         (self.folder / "middle.hangs").unlink()
         self.all(code=0)
         self.assertEqual(["middle", f"slow {seed}", "slow second"], self.take_calls())
+
+    def test_calls_side_by_side_share_the_parts_and_the_results(self) -> None:
+        (self.folder / "middle.hangs").touch()
+        (self.folder / "slow.fails").touch()
+        first = self.start()
+        self.daemon()
+        self.assertIn("1 passed, 2 failed, 0 could not run, 1 not run", self.all(code=1))
+        os.kill(int((self.folder / "middle.hangs").read_text()), signal.SIGKILL)
+        self.assertIn("1 passed, 3 failed", self.finish(first, 1))
+        self.assertRegex(",".join(self.take_calls()), r"^quick,middle,slow \d+,slow second$")
 
     def test_a_part_fails_at_its_time_limit_and_leaves_only_its_files(self) -> None:
         (self.folder / "middle.hangs").touch()
