@@ -85,7 +85,7 @@ def soaks(seed: int) -> list[Soak]:
             "models",
             "[MINUTES] [SEED] [volumes|buckets]",
             "Holds all features together against a model, with races and kills: by default for 60 minutes.",
-            quarters(4),
+            [Run(62, [60, seed])],
             [disk(10)],
         ),
         Soak(
