@@ -69,7 +69,7 @@ public sealed partial class Volume : IVolume
         _store = store;
         Failures = new VolumeFailures(this, store);
         _stale = new WaitingParts(this, LearnSnapshotsAsync);
-        _held = new WaitingParts(this, _ => _store!.Groups.WaitForGroupAsync(this));
+        _held = new WaitingParts(this, _ => new GroupGathering(_store!).WaitForGroupAsync(this));
         Info = info;
         KnowParent();
         Know(snapshots);

@@ -181,7 +181,7 @@ public sealed class MirroredVolumes(VolumeStore store)
         }
 
         if (
-            !await store.Groups.TryGatherAsync(
+            !await new GroupGathering(store).TryGatherAsync(
                 volumes,
                 new VolumeGroupSnapshot(snapshot, store.Time.GetUtcNow().ToUnixTimeMilliseconds(), false, parts),
                 cancellation

@@ -5,11 +5,8 @@ using Storage.Messaging;
 
 namespace Storage.Volumes;
 
-/// <summary>
-/// Groups of volumes. A snapshot of a group shows one instant: each volume's header says that one is being taken, then
-/// the pools' barriers move on, and every writer who learns of it waits. When all PGs of all volumes refuse those who
-/// have not learned of it, nothing is written anywhere: that is the instant. Only then the first volume goes on.
-/// </summary>
+/// <summary>Groups of volumes, and the records of their snapshots. <see cref="GroupGathering"/> makes such a snapshot
+/// show one instant.</summary>
 public sealed class VolumeGroups(VolumeStore store)
 {
     /// <summary>The most volumes of a group.</summary>
@@ -19,7 +16,6 @@ public sealed class VolumeGroups(VolumeStore store)
 
     // Of a group's record, in bytes: an operation carries it twice, to compare and to replace.
     private const int LongestRecord = 1 << 20;
-    private static readonly TimeSpan s_firstLook = TimeSpan.FromMilliseconds(5);
 
     /// <summary>Sees each volume that a call has found, before the call uses it. It refuses the call by throwing.
     /// </summary>
@@ -291,7 +287,7 @@ public sealed class VolumeGroups(VolumeStore store)
 
             VolumeGroupSnapshot whole = snapshot with { IsWhole = true };
             if (
-                await TryGatherAsync(volumes, snapshot, cancellation)
+                await new GroupGathering(store).TryGatherAsync(volumes, snapshot, cancellation)
                 && await TryReplaceSnapshotAsync(name, snapshot, whole, cancellation)
             )
             {
@@ -423,53 +419,12 @@ public sealed class VolumeGroups(VolumeStore store)
             );
         }
 
-        RefuseOtherMembers(name, [.. (await ReadGroupAsync(group, cancellation)).Select(one => one.Name)], targets);
-        await BeginRollbacksAsync(targets, cancellation);
-        var after = new List<VolumeInfo>();
-        foreach (VolumeName target in targets)
-        {
-            int done = after.Count;
-            after.Add(
-                await store.Rollbacks.RollBackAsync(
-                    target,
-                    isOfGroup: true,
-                    share => progress?.Invoke((done + share) / targets.Count),
-                    cancellation
-                )
-            );
-        }
-
-        return after;
-    }
-
-    /// <summary>Waits until no snapshot of a group is being taken of an open volume.</summary>
-    internal async ValueTask WaitForGroupAsync(Volume volume)
-    {
-        long began = store.Time.GetTimestamp();
-        TimeSpan pause = s_firstLook;
-        while (true)
-        {
-            await store.RefreshAsync(volume);
-            if (!volume.IsGathering)
-            {
-                return;
-            }
-
-            if (store.Time.GetElapsedTime(began) > store.LockTimes.LongestGathering)
-            {
-                // Whoever takes the snapshot is dead or too slow, and finds out by this.
-                VolumeInfo info = volume.Info;
-                VolumeSnapshots given = info.Snapshots with
-                {
-                    All = [.. info.Snapshots.All.Select(snapshot => snapshot with { IsGathering = false })],
-                };
-                await store.Headers.TryReplaceHeaderAsync(info, info with { Snapshots = given }, default);
-                continue;
-            }
-
-            await Task.Delay(pause, store.Time);
-            pause = pause * 2 < OpenerCalls.s_glance ? pause * 2 : pause;
-        }
+        GroupRollback.RefuseOtherMembers(
+            name,
+            [.. (await ReadGroupAsync(group, cancellation)).Select(one => one.Name)],
+            targets
+        );
+        return await new GroupRollback(store).RunAsync(targets, progress, cancellation);
     }
 
     private async ValueTask<IReadOnlyList<VolumeGroup>> ListAllAsync(string pool, CancellationToken cancellation)
@@ -525,158 +480,6 @@ public sealed class VolumeGroups(VolumeStore store)
         return volumes.Count > 0
             ? volumes
             : throw new VolumeException(VolumeProblem.Invalid, $"group {group.Name} has no volumes");
-    }
-
-    // False if a volume was changed meanwhile, or its writers did not wait so long.
-    internal async ValueTask<bool> TryGatherAsync(
-        IReadOnlyList<VolumeInfo> volumes,
-        VolumeGroupSnapshot snapshot,
-        CancellationToken cancellation
-    )
-    {
-        if (!await AllAsync(volumes.Select((volume, i) => TryAnnounceAsync(volume, snapshot.Parts[i].SnapshotId))))
-        {
-            return false;
-        }
-
-        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
-        foreach (IGrouping<long, VolumeInfo> pool in volumes.GroupBy(volume => volume.PoolId))
-        {
-            map = await store.Barriers.MoveBarrierAsync([.. pool], cancellation);
-        }
-
-        await Task.WhenAll(volumes.Select(volume => store.ReachGroupsAsync(volume, map, cancellation).AsTask()));
-        return await AllAsync(volumes.Select((volume, i) => TryEndAsync(volume, snapshot.Parts[i].SnapshotId)));
-
-        static async ValueTask<bool> AllAsync(IEnumerable<Task<bool>> steps) =>
-            (await Task.WhenAll(steps)).All(isDone => isDone);
-
-        async Task<bool> TryAnnounceAsync(VolumeInfo volume, ulong id)
-        {
-            if (id <= volume.Snapshots.Newest)
-            {
-                return false; // another one was taken since; within a volume a later entry has a larger id
-            }
-
-            var part = new VolumeSnapshot(
-                id,
-                snapshot.Name,
-                volume.Size,
-                snapshot.CreatedUnixMilliseconds,
-                SnapshotState.Creating
-            )
-            {
-                ParentOverlap = volume.Parent?.Overlap ?? 0,
-                IsGathering = true,
-            };
-            VolumeInfo after = volume with { Snapshots = volume.Snapshots.Add(part) };
-            return await store.Headers.TryReplaceHeaderAsync(volume, after, cancellation, unlessCommand: true);
-        }
-
-        async Task<bool> TryEndAsync(VolumeInfo volume, ulong id)
-        {
-            while (true)
-            {
-                VolumeInfo? now = await store.Headers.ReadHeaderAsync(
-                    volume.PoolId,
-                    volume.Name,
-                    volume.Id,
-                    cancellation
-                );
-                VolumeSnapshot? part = now?.Snapshots.All.FirstOrDefault(one => one.Id == id);
-                if (part is not { IsGathering: true })
-                {
-                    return false;
-                }
-
-                VolumeSnapshot taken = part with { State = SnapshotState.Ready, IsGathering = false };
-                VolumeInfo after = now! with { Snapshots = now.Snapshots.With(taken) };
-                if (await store.Headers.TryReplaceHeaderAsync(now, after, cancellation))
-                {
-                    return true;
-                }
-            }
-        }
-    }
-
-    // A volume that has left the group may serve something else by now, and one that has joined would not match the
-    // others after the rollback.
-    private static void RefuseOtherMembers(VolumeName snapshot, List<VolumeName> members, List<VolumeName> targets)
-    {
-        VolumeName group = snapshot with { Snapshot = null };
-        VolumeName[] then = [.. targets.Select(target => target with { Snapshot = null })];
-        string? difference =
-            then.Except(members).FirstOrDefault() is { } left
-                ? $"volume {left} has left the group since: add it again ('storage volume group add {group} {left}')"
-            : members.Except(then).FirstOrDefault() is { } joined
-                ? $"volume {joined} has joined since: take it out ('storage volume group rm {group} {joined}')"
-            : null;
-        if (difference is not null)
-        {
-            throw new VolumeException(
-                VolumeProblem.Conflict,
-                $"nothing was rolled back to {snapshot}, because {difference}, or roll single volumes back with "
-                    + "'storage volume snapshot rollback'"
-            );
-        }
-    }
-
-    // None of the volumes can be opened from here on. If one of them is in use, the others are given free again.
-    private async ValueTask BeginRollbacksAsync(List<VolumeName> targets, CancellationToken cancellation)
-    {
-        var begun = new List<VolumeName>();
-        try
-        {
-            foreach (VolumeName target in targets)
-            {
-                VolumeName whole = target with { Snapshot = null };
-                VolumeInfo before = await store.GetAsync(whole, cancellation);
-                var volume = new Volume(store.Client, before, null, store);
-                await store.Locks.RunLockedAsync(
-                    volume,
-                    async () =>
-                    {
-                        await store.Rollbacks.ReserveForRollbackAsync(before, target.Snapshot!, cancellation);
-                        await store.Headers.ChangeHeaderAsync(
-                            whole,
-                            info =>
-                                info with
-                                {
-                                    State = new VolumeState.RollingBack(
-                                        SnapshotViews.AtSnapshot(info, target.Snapshot!).Snapshot!.Name
-                                    ),
-                                },
-                            cancellation,
-                            volume.Maintenance
-                        );
-                    },
-                    cancellation
-                );
-                if (before.IsIdle)
-                {
-                    begun.Add(whole);
-                }
-            }
-        }
-        catch (VolumeException)
-        {
-            foreach (VolumeName whole in begun)
-            {
-                VolumeInfo info = await store.GetAsync(whole, cancellation);
-                await store.Namespaces.ReserveAsync(info, 0, cancellation);
-                await store.Headers.TryReplaceHeaderAsync(
-                    info,
-                    info with
-                    {
-                        State = VolumeState.Idle,
-                    },
-                    cancellation,
-                    unlessCommand: true
-                );
-            }
-
-            throw;
-        }
     }
 
     /// <summary>Finds volumes as groups know them, each once. A moved volume is found by its old name too.</summary>
