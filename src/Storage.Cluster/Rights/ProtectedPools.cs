@@ -15,6 +15,11 @@ public static class ProtectedPools
     /// <returns>True if only <c>s3 rw</c> and wider capabilities reach it.</returns>
     public static bool IsOfS3(PoolInfo pool) => pool.Application == S3Application || HasS3Name(pool.Name);
 
+    /// <summary>Whether volumes can be made in a pool, also if it is meant for another program.</summary>
+    /// <param name="pool">The pool.</param>
+    /// <returns>True unless it is one of S3's, or that of mirrors.</returns>
+    public static bool TakesVolumes(PoolInfo pool) => !IsOfS3(pool) && pool.Application != PoolInfo.MirrorApplication;
+
     /// <summary>Whether a pool of some name and application would be protected, or would get S3's data.</summary>
     /// <param name="map">The map, for its storage classes.</param>
     /// <param name="name">The pool's name.</param>

@@ -88,10 +88,7 @@ internal sealed record ControllerCall(
     public async Task RequirePoolOfVolumesAsync(string name)
     {
         ClusterMap map = await Store.Client.WaitForMapAsync(Epoch.None, Cancellation);
-        if (
-            map.FindPool(name) is { } pool
-            && (ProtectedPools.IsOfS3(pool) || pool.Application == PoolInfo.MirrorApplication)
-        )
+        if (map.FindPool(name) is { } pool && !ProtectedPools.TakesVolumes(pool))
         {
             throw ClassParameters.Wrong("pool", name, "it is not for volumes; name a pool with the application block");
         }

@@ -36,11 +36,20 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
     internal Census? LastCensus { get; private set; }
 
     /// <summary>Adds up the records of usage of a month, as <c>storage usage</c> does.</summary>
+    /// <exception cref="SilentPoolException">A pool for volumes does not answer.</exception>
     public Task<List<Contracts.BillRow>> MakeBillAsync(
         DateOnly month,
         BillGrouping by,
         CancellationToken cancellation
-    ) => UsageBill.MakeAsync(client, month, by, static _ => { }, cancellation);
+    ) =>
+        UsageBill.MakeAsync(
+            client,
+            month,
+            by,
+            static _ => { },
+            cancellation,
+            pool => throw new SilentPoolException(pool)
+        );
 
     /// <summary>Reads in all pools what health reports of jobs and schedules. A pool that does not answer is left
     /// out: health reports its PGs.</summary>
@@ -71,7 +80,7 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
         }
 
         VolumeStore volumes = NewStore();
-        using var round = new PoolRound(volumes);
+        using var round = new PoolRound(volumes) { LimitsListings = true };
         return await CountAnewAsync(new BilledPools(volumes, round), cancellation);
     }
 

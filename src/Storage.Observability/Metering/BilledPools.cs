@@ -62,9 +62,7 @@ public sealed class BilledPools(VolumeStore store, PoolRound? round = null, Acti
             : Tenancy.FindOfVolumesAsync(store, tenant, cancellation);
 
     private static bool IsOfOthers(PoolInfo pool) =>
-        !VolumeName.MayHoldVolumes(pool)
-        && !ProtectedPools.IsOfS3(pool)
-        && pool.Application != PoolInfo.MirrorApplication;
+        !VolumeName.MayHoldVolumes(pool) && ProtectedPools.TakesVolumes(pool);
 
     private void Tell(PoolInfo pool, string why)
     {

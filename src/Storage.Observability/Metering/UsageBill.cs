@@ -65,7 +65,7 @@ public static class UsageBill
         Action<string>? warn = null
     )
     {
-        using PoolRound? round = leftOut is null ? null : new PoolRound(volumes);
+        using PoolRound? round = leftOut is null ? null : new PoolRound(volumes) { LimitsListings = true };
         var buckets = new OperatorBuckets(volumes.Client, volumes.Time, NullLogger.Instance);
         var pools = new BilledPools(volumes, round, warn);
         var archive = new UsageArchive(volumes.Client, buckets, token =>

@@ -17,8 +17,7 @@ internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
 
     private ClusterMap Map => forecast.Before;
 
-    private IEnumerable<PoolInfo> Pools =>
-        Map.VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool) && pool.Application != PoolInfo.MirrorApplication);
+    private IEnumerable<PoolInfo> Pools => Map.VisiblePools.Where(ProtectedPools.TakesVolumes);
 
     /// <summary>What results call a harm to something that is not counted in bytes.</summary>
     public static string WordOf(Harm harm) =>

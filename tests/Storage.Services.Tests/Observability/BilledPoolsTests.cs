@@ -65,6 +65,16 @@ public sealed class BilledPoolsTests
     }
 
     [Fact]
+    public async Task ABillLeavesOutAPoolForVolumesOfWhichOneGroupIsDown()
+    {
+        var client = new Troubled(_cluster, _time) { Trouble = "partly down", Pool = Volumes };
+        List<string> leftOut = [];
+        var store = new VolumeStore(client, _time, new Random(1));
+        await UsageBill.MakeAsync(store, new(2027, 1, 1), BillGrouping.Tenant, _ => { }, default, leftOut.Add);
+        Assert.Equal(["volumes"], leftOut);
+    }
+
+    [Fact]
     public async Task APoolForVolumesThatCannotBeReadStopsTheBill()
     {
         _cluster.Fault = (pool, _, _) => pool == Volumes ? ResultCode.NotPermitted : ResultCode.Ok;
@@ -119,6 +129,8 @@ public sealed class BilledPoolsTests
     {
         public string? Trouble { get; set; }
 
+        public long Pool { get; init; } = Library;
+
         public override ValueTask<OperationResult> ExecuteAsync(
             long pool,
             string objectName,
@@ -127,7 +139,7 @@ public sealed class BilledPoolsTests
             CancellationToken cancellation = default
         )
         {
-            Outlast(pool == Library && Trouble == "down", cancellation);
+            Outlast(pool == Pool && Trouble == "down", cancellation);
             return Inner.ExecuteAsync(pool, objectName, operation, context, cancellation);
         }
 
@@ -137,7 +149,7 @@ public sealed class BilledPoolsTests
             CancellationToken cancellation
         )
         {
-            Outlast(pool == Library && Trouble == "partly down", cancellation);
+            Outlast(pool == Pool && Trouble == "partly down", cancellation);
             return Inner.ListStoredAsync(pool, query, cancellation);
         }
 
