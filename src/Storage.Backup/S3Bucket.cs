@@ -125,6 +125,9 @@ public sealed class S3Bucket : IBucket, IDisposable
                     0,
                     length
                 )
+                {
+                    Modified = answer.Content.Headers.LastModified,
+                }
                 : throw new StoreException($"{_client.Store} does not tell the object's size");
         }
         catch (StoreException error)

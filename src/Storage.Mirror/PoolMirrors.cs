@@ -19,6 +19,9 @@ public static class PoolMirrors
     // Any tenant can write the note, so a later time counts for nothing. The driver's clock may be ahead.
     private static readonly TimeSpan s_longestLeave = TimeSpan.FromMinutes(15);
 
+    /// <summary>Whether a volume's note says how it takes part in its pool's mirroring.</summary>
+    public static bool IsOwnNote(KeyValuePair<string, string> note) => note.Key == PoolNote || note.Equals(s_leftOut);
+
     /// <summary>Asks the monitors to end the mirror that a volume has from its pool, so that it can be removed. This
     /// needs only the right to write the volume. The other site keeps its copy.</summary>
     /// <returns>False if the volume has a mirror of its own or of a group, or is a copy.</returns>

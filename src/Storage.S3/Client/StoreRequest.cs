@@ -34,4 +34,8 @@ public sealed record StoreAnswer(HttpResponseMessage Message, byte[] Body);
 /// <param name="ETag">The entity tag that it must still have, in quotes; empty for any.</param>
 /// <param name="Offset">The first byte.</param>
 /// <param name="Length">Bytes, at least 1.</param>
-public sealed record ObjectRange(string Key, string? VersionId, string ETag, long Offset, long Length);
+public sealed record ObjectRange(string Key, string? VersionId, string ETag, long Offset, long Length)
+{
+    /// <summary>When the object was stored, by the store's clock; null if that is not known.</summary>
+    public DateTimeOffset? Modified { get; init; }
+}

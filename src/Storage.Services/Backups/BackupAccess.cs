@@ -36,12 +36,9 @@ internal sealed class BackupAccess
     /// <summary>The target's name; empty for a command's own bucket.</summary>
     public string Target => _target?.Name ?? "";
 
-    /// <summary>Whether a backup is out of the reach of tenants. Release 1.4 did not note who made one, so those of its
-    /// schedules count as an operator's, and only their own series removes them.</summary>
-    public static bool IsOperators(VolumeBackup backup) =>
-        backup.ByOperator
-        ?? backup.Series?.StartsWith(ScheduledBackups.SeriesPrefix, StringComparison.Ordinal)
-        ?? false;
+    /// <summary>Whether a backup is out of the reach of tenants. Release 1.4 did not note who made one, so each of
+    /// its backups may be an operator's.</summary>
+    public static bool IsOperators(VolumeBackup backup) => backup.ByOperator is not false;
 
     /// <summary>Lets a command use a bucket that it names itself.</summary>
     /// <exception cref="ServiceException">The caller is not this process itself.</exception>
@@ -205,7 +202,7 @@ internal sealed class BackupAccess
                 cancellation,
                 s_keys
             );
-            repository.Shows = backup => !Rights.IsOfFormerHolder(backup);
+            repository.Shows = backup => !Rights.IsOfFormerHolder(BackupPlace.OfBackedUp(backup.Volume), backup.Time);
             return await work(repository);
         });
 }

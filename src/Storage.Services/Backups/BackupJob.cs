@@ -122,6 +122,7 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
         }
 
         var loop = new LoopCalls();
+        BackupSeries? series = request.Series.Length > 0 ? new(request.Series, context.Store, cancellation) : null;
         CreateBackupResult result = await access.WithRepositoryAsync(
             RetryPolicy.Patient,
             repository =>
@@ -131,7 +132,7 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
                         ? DateTimeOffset.FromUnixTimeMilliseconds(state.BeganUnixMilliseconds)
                         : null,
                     Made = Made,
-                    Series = request.Series.Length > 0 ? request.Series : null,
+                    Series = series,
                 }.RunAsync(request, state.Volume?.Id),
             cancellation,
             create: true

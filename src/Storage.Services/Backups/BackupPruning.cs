@@ -25,14 +25,11 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
             }
 
             List<(BackupName Name, VolumeBackup? Content)> read = await ReadAsync(all, static (_, _) => { });
-            if (
-                !access.Rights.IsOperator
-                && read.Exists(backup => backup.Content is { ByOperator: null } old && !BackupAccess.IsOperators(old))
-            )
+            if (!access.Rights.IsOperator && read.Exists(backup => backup.Content is { ByOperator: null }))
             {
                 access.Caller.Warn(
-                    $"the backups of {volume} that release 1.4 or an older one has made may be an operator's, so your "
-                        + "rules leave them alone; remove your own by their names"
+                    $"the backups of {volume} that release 1.4 or an older one has made may be an operator's, so only "
+                        + "an operator can remove them"
                 );
             }
 
@@ -53,9 +50,9 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
     /// each backup of the volumes.</summary>
     /// <param name="made">The backup that was just made of each volume. A later one has its time from a wrong clock, so
     /// it stays and displaces no other.</param>
-    /// <param name="series">See <see cref="VolumeBackup.Series"/>.</param>
+    /// <param name="series">The series.</param>
     /// <param name="rules">Which stay.</param>
-    public async Task ExpireSeriesAsync(IEnumerable<BackupName> made, string series, Retention rules)
+    public async Task ExpireSeriesAsync(IEnumerable<BackupName> made, BackupSeries series, Retention rules)
     {
         foreach (BackupName newest in made)
         {
@@ -63,12 +60,27 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
                 (await repository.ListAsync(newest.Volume, cancellation)).Where(backup => backup.Time <= newest.Time),
                 (backup, why) => access.Caller.Warn($"backup {backup} cannot be read, so no rule removes it: {why}")
             );
-            await RemoveExpiredAsync(
-                read.Where(backup =>
-                    backup.Content?.Series == series && backup.Content.ByOperator != !access.Rights.IsOperator
-                ),
-                rules
-            );
+            read.RemoveAll(one => one.Content?.Series != series.Name);
+            read.RemoveAll(one => one.Content!.ByOperator == !access.Rights.IsOperator);
+            if (!access.Rights.IsOperator && read.Exists(IsUnmarked) && !await series.IsOfTenantsScheduleAsync(newest))
+            {
+                read.RemoveAll(IsUnmarked);
+            }
+
+            // A group's schedule backs up whichever member has the name now, and that one may be empty.
+            string? id = read.Find(one => one.Name == newest).Content?.VolumeId;
+            if (read.Exists(IsOfAnotherVolume) && !await series.HasReplacedItsOriginalAsync(newest))
+            {
+                access.Caller.Warn(
+                    $"the rules leave {read.RemoveAll(IsOfAnotherVolume)} backups of a former volume {newest.Volume} "
+                        + "alone; 'storage volume backup rm' removes them"
+                );
+            }
+
+            await RemoveExpiredAsync(read, rules);
+
+            bool IsUnmarked((BackupName, VolumeBackup? Content) one) => one.Content!.ByOperator is null;
+            bool IsOfAnotherVolume((BackupName, VolumeBackup? Content) one) => one.Content!.VolumeId != id;
         }
     }
 
@@ -85,10 +97,15 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
         {
             if (content is null || BackupAccess.IsOperators(content))
             {
+                string why = content switch
+                {
+                    null => "cannot be read",
+                    { ByOperator: null } => "is from a release that did not note who made it",
+                    _ => "is an operator's",
+                };
                 throw new ServiceException(
                     ErrorCode.NotPermitted,
-                    $"nothing was removed: backup {name} {(content is null ? "cannot be read" : "is an operator's")}, "
-                        + "so only an operator can remove it"
+                    $"nothing was removed: backup {name} {why}, so only an operator can remove it"
                 );
             }
         }

@@ -32,20 +32,17 @@ internal sealed class BackupRights(Capabilities rights, ClusterMap? map)
         return found!;
     }
 
-    /// <summary>Whether a backup is hidden from the caller, because it was made while another pool or namespace had
-    /// the name. Who may read a whole pool has had the rights to its former namespaces too.</summary>
-    public bool IsOfFormerHolder(Backup.BackupName backup)
-    {
-        var place = BackupPlace.OfBackedUp(backup.Volume);
-        return !IsOperator
-            && map?.FindPool(place.Pool) is { } pool
-            && backup.Time.ToUnixTimeMilliseconds()
-                <= RetiredNames.EndOfFormerHolder(
-                    map,
-                    pool,
-                    Has(place with { Namespace = null }, Access.Read) ? null : place.Namespace
-                );
-    }
+    /// <summary>Whether a backup or an image is hidden from the caller, because it was stored while another pool or
+    /// namespace had the name. Who may read a whole pool has had the rights to its former namespaces too.</summary>
+    public bool IsOfFormerHolder(BackupPlace place, DateTimeOffset stored) =>
+        !IsOperator
+        && map?.FindPool(place.Pool) is { } pool
+        && stored.ToUnixTimeMilliseconds()
+            <= RetiredNames.EndOfFormerHolder(
+                map,
+                pool,
+                Has(place with { Namespace = null }, Access.Read) ? null : place.Namespace
+            );
 
     /// <summary>Whether the caller has an access to the volumes of a pool or namespace.</summary>
     public bool Has(BackupPlace place, Access access) =>

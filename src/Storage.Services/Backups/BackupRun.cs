@@ -30,8 +30,8 @@ internal sealed class BackupRun(
     /// <summary>As <see cref="SnapshotBackup.ResumedJobBegan"/>.</summary>
     public DateTimeOffset? ResumedJobBegan { get; init; }
 
-    /// <summary>See <see cref="VolumeBackup.Series"/>.</summary>
-    public string? Series { get; init; }
+    /// <summary>The series that its backups join; null for none.</summary>
+    public BackupSeries? Series { get; init; }
 
     /// <summary>Told of each backup when it stands.</summary>
     public Action<Contracts.Backup>? Made { get; init; }
@@ -106,7 +106,7 @@ internal sealed class BackupRun(
         var single = new SnapshotBackup(store, loop, access, repository, cancellation)
         {
             ResumedJobBegan = ResumedJobBegan,
-            Series = Series,
+            Series = Series?.Name,
         };
         int? lastUnanswered = null;
         foreach ((int done, (VolumeName name, string? id)) in wanted.Index())

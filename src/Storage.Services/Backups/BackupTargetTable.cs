@@ -1,4 +1,3 @@
-using System.Text;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
@@ -72,12 +71,7 @@ internal sealed class BackupTargetTable(VolumeStore store)
     public async Task MoveAsync(Entry target, byte[] value, long pool, CancellationToken cancellation)
     {
         // An interrupted move may have left an older value there.
-        var there = new RecordObject(
-            store.Client,
-            pool,
-            OperatorObjects.NameIn(store.Client.Map!, OperatorObjects.Targets)
-        );
-        if (!await there.TryChangeAsync(new RecordChanges().Set(target.Name, value), cancellation))
+        if (!await RecordsIn(pool).TryChangeAsync(new RecordChanges().Set(target.Name, value), cancellation))
         {
             throw new ServiceException(ErrorCode.Conflict, $"the next pool of backup target {target.Name} was removed");
         }
@@ -105,25 +99,9 @@ internal sealed class BackupTargetTable(VolumeStore store)
                 ErrorCode.Refused,
                 "targets are kept in a pool for volumes, and there is none: 'storage pool create' makes one"
             );
-        byte[] key = Encoding.UTF8.GetBytes(name);
-        ObjectOperation change = new ObjectOperation().Add(OperationCode.CompareOmap, key: key, value: before?.Value);
-        _ = value is null
-            ? change.Add(OperationCode.RemoveOmap, key: key)
-            : change.Add(OperationCode.SetOmap, key: key, value: value);
-        using OperationResult result = await store.Client.ExecuteAsync(
-            pool,
-            OperatorObjects.NameIn(store.Client.Map!, OperatorObjects.Targets),
-            change,
-            new OperationContext(EvenIfFull: true),
-            cancellation
-        );
-        if (result.Result == ResultCode.GuardFailed)
-        {
-            return false;
-        }
-
-        result.ThrowIfFailed($"change backup target {name}");
-        return true;
+        RecordChanges change = new RecordChanges().Expect(name, before?.Value);
+        return await RecordsIn(pool)
+            .TryChangeAsync(value is null ? change.Remove(name) : change.Set(name, value), cancellation);
     }
 
     private static async Task<List<Entry>> ListAsync(PoolRound round, PoolInfo[] pools, CancellationToken cancellation)
@@ -165,6 +143,9 @@ internal sealed class BackupTargetTable(VolumeStore store)
             );
         }
     }
+
+    private RecordObject RecordsIn(long pool) =>
+        new(store.Client, pool, OperatorObjects.NameIn(store.Client.Map!, OperatorObjects.Targets));
 
     private async Task<PoolInfo[]> LocateAsync(CancellationToken cancellation)
     {

@@ -18,6 +18,9 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
     private const string SharedImages = "images";
     private const int LongestKey = 512;
 
+    // The age of an image whose store tells none.
+    private static readonly DateTimeOffset s_longAgo = DateTimeOffset.UnixEpoch.AddSeconds(1);
+
     private readonly LoopCalls _loop = new();
 
     /// <summary>The series of the backup that was restored; null if it has none.</summary>
@@ -164,23 +167,29 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
 
         if (!access.Rights.IsOperator)
         {
-            access.Require(
-                path switch
-                {
-                    [SharedImages, _] => BackupPlace.Of(name),
-                    [SharedImages, _, _] or [SharedImages, _, _, _] => BackupPlace.Parse(string.Join('/', path[1..^1])),
-                    _ => throw new ServiceException(
-                        ErrorCode.NotPermitted,
-                        "only operators may import other objects than images/FILE, images/POOL/FILE and "
-                            + "images/POOL/NAMESPACE/FILE"
-                    ),
-                },
-                Access.Read
-            );
+            access.Require(OwnerOfImage(request.Object) ?? BackupPlace.Of(name), Access.Read);
         }
 
         return name;
     }
+
+    // Null for an image that all tenants share.
+    private static BackupPlace? OwnerOfImage(string key) =>
+        key.Split('/') switch
+        {
+            [SharedImages, _] => null,
+            [SharedImages, .. { Length: 1 or 2 } place, _] => BackupPlace.Parse(string.Join('/', place)),
+            _ => throw new ServiceException(
+                ErrorCode.NotPermitted,
+                "only operators may import other objects than images/FILE, images/POOL/FILE and "
+                    + "images/POOL/NAMESPACE/FILE"
+            ),
+        };
+
+    private bool IsOfFormerHolder(string key, ObjectRange image) =>
+        !access.Rights.IsOperator
+        && OwnerOfImage(key) is { } owner
+        && access.Rights.IsOfFormerHolder(owner, image.Modified ?? s_longAgo);
 
     private VolumeName RequireNew(string text)
     {
@@ -196,8 +205,12 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
         Action<string> warn
     )
     {
-        ObjectRange image = await bucket.FindAsync(request.Object, cancellation)
-            ?? throw new ServiceException(ErrorCode.NotFound, $"the bucket has no object {request.Object}");
+        ObjectRange? image = await bucket.FindAsync(request.Object, cancellation);
+        if (image is null || IsOfFormerHolder(request.Object, image))
+        {
+            throw new ServiceException(ErrorCode.NotFound, $"the bucket has no object {request.Object}");
+        }
+
         if (image.Length is <= 0 or > VolumeInfo.LargestSize)
         {
             throw new ServiceException(

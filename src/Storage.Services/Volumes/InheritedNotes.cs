@@ -1,3 +1,5 @@
+using Storage.Mirror;
+
 namespace Storage.Services;
 
 /// <summary>Decides which of a volume's notes its copies and restored backups get.</summary>
@@ -28,12 +30,12 @@ public static class InheritedNotes
     internal static Dictionary<string, string> Of(IReadOnlyDictionary<string, string> notes, bool isOriginal)
     {
         // The driver's other notes say that it has made the volume for a request, and may remove it without the trash.
-        // Two more notes give rights to others or end a mirror, which the new volume's owner has to decide anew.
+        // Some more give rights to others or steer a mirror, which the new volume's owner has to decide anew.
         Dictionary<string, string> kept = notes
             .Where(note =>
                 note.Key.StartsWith(OfDriver, StringComparison.Ordinal)
                     ? note.Key is FileSystem or OfFormerClaim or OfFormerClaim + "-namespace"
-                    : note is not ({ Key: CloneService.ReadersNote } or { Key: "mirror", Value: "off" })
+                    : note.Key != CloneService.ReadersNote && !PoolMirrors.IsOwnNote(note)
             )
             .ToDictionary();
         foreach (string key in ((string[])[Claim, ClaimNamespace]).Where(notes.ContainsKey))

@@ -94,6 +94,45 @@ public sealed class BackupScheduleTests : IDisposable
             Assert.Equal(successor == "empty", after.Contains(before));
         });
 
+    [Fact]
+    [Trait("Length", "long")]
+    public void AGroupsNewMemberDoesNotDisplaceTheBackupsOfItsNamesake() =>
+        _backups.Run(async () =>
+        {
+            List<string> warnings = [];
+            await _backups.AddTargetAsync();
+            await _world.CreateAsync("disk", 1);
+            string former = await BackUpNewGroupAsync();
+            await _world.Volumes.RemoveAsync("disk");
+            await _world.CreateAsync("disk", 0);
+            await BackUpNewGroupAsync();
+            string newest = await BackUpNewGroupAsync();
+            Assert.Equal([former, newest], await ListAsync());
+            Assert.Contains(warnings, warning => warning.Contains("1 backups of a former volume"));
+            await _backups.RestoreAsync(former, "pool/back");
+            await _world.ExpectAsync("back", 1);
+
+            async Task<string> BackUpNewGroupAsync()
+            {
+                await _world.PauseAsync(TimeSpan.FromSeconds(1));
+                await _world.Store.Groups.CreateGroupAsync(new("pool", "db"), [new("pool", "disk")]);
+                var request = new CreateBackupRequest
+                {
+                    Group = "pool/db",
+                    Series = "nightly",
+                    Keep = new() { Last = 1 },
+                };
+                Job job = await _backups.BackUpAsync(request, Caller.Self with { Warn = warnings.Add });
+                foreach (var snapshot in (await _world.Store.Groups.GetGroupAsync(new("pool", "db"))).Snapshots)
+                {
+                    await _world.Store.Groups.RemoveGroupSnapshotAsync(new("pool", "db") { Snapshot = snapshot.Name });
+                }
+
+                await _world.Store.Groups.RemoveGroupAsync(new("pool", "db"));
+                return job.Backup.Backups.Single().Name;
+            }
+        });
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -99,11 +99,26 @@ public sealed class OperatorBackupTests : IDisposable
             Assert.Equal([own], logged);
         });
 
-    [Fact]
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
     [Trait("Length", "long")]
-    public void BackupsOfRelease14AreRestoredAndThoseOfItsSchedulesAreOutOfReach() => Run("fast/shop", async () =>
+    public void OnlyTheirOwnScheduleRemovesBackupsOfRelease14ForATenant(bool isOwn) => Run("fast/shop", async () =>
         {
-            string[] names = [await BackUpAsync(_shop, series: ""), await BackUpAsync(_shop, series: "schedule-1")];
+            await Services.Schedules.CreateAsync(
+                new()
+                {
+                    Schedule = "nightly",
+                    Volume = Disk,
+                    Target = "store",
+                    EverySeconds = 3600,
+                },
+                isOwn ? _shop : Caller.Self,
+                default
+            );
+            var schedules = new ScheduleTable(_world.Store.Client, _world.Store.Client.Map!.FindPool("fast")!.Id);
+            string series = $"schedule-{(await schedules.ReadAsync("shop/nightly", default))!.Record.Tag}";
+            string[] names = [await BackUpAsync(_shop, series: ""), await BackUpAsync(_shop, series: series)];
             using S3Bucket bucket = BackupTargetRecord.From(_backups.Target()).Open(QuickRetries.Few, null);
             using Repository repository = await Repository.OpenAsync(
                 bucket,
@@ -121,9 +136,9 @@ public sealed class OperatorBackupTests : IDisposable
 
             await _backups.RestoreAsync(names[1], "fast/shop/back", _shop);
             await _world.ExpectAsync("fast/shop/back", 7);
+            await FailsAsync(ErrorCode.NotPermitted, RemoveAsync(_shop, names[0]));
             await FailsAsync(ErrorCode.NotPermitted, RemoveAsync(_shop, names[1]));
 
-            // The one that was made by hand may be an operator's, so no rule of a tenant removes it.
             List<string> warnings = [];
             string own = await BackUpAsync(_shop, keep: 1, series: "");
             await Services.Backups.PruneAsync(
@@ -139,9 +154,11 @@ public sealed class OperatorBackupTests : IDisposable
                 default
             );
             Assert.Equal([.. names, own], await ListAsync());
-            Assert.Contains(warnings, warning => warning.Contains("by their names"));
-            await RemoveAsync(_shop, names[0], own);
-            Assert.Equal([await BackUpAsync(_shop, keep: 1, series: "schedule-1")], await ListAsync());
+            Assert.Contains(warnings, warning => warning.Contains("only an operator can remove them"));
+            await RemoveAsync(_shop, own);
+            await RemoveAsync(Caller.Self, names[0]);
+            string next = await BackUpAsync(_shop, keep: 1, series: series);
+            Assert.Equal(isOwn ? [next] : [names[1], next], await ListAsync());
         });
 
     [Fact]
@@ -219,6 +236,7 @@ public sealed class OperatorBackupTests : IDisposable
                 ["csi.fs-type"] = "xfs",
                 ["csi.request"] = "hash",
                 ["mirror"] = "off",
+                ["mirror.pool"] = "member",
                 ["readers_may_clone"] = "5",
             };
             await _world.Store.Metadata.ChangeAsync(Name(Disk), notes, [], default);

@@ -318,6 +318,41 @@ public sealed class DependentServiceTests : IDisposable
         });
 
     [Fact]
+    public void ANamespaceThatIsMadeAgainDoesNotGetTheImagesOfTheFormerOne() =>
+        _world.Run(async () =>
+        {
+            const string Image = $"images/{Space}/disk";
+            DateTimeOffset stored = _world.Store.Time.GetUtcNow();
+            _world.Backups.Objects[Image] = [.. Enumerable.Repeat((byte)7, 4096)];
+            _world.Backups.Override = request =>
+                _world.Backups.Serve(request) is var usual && request.Key == Image
+                    ? Task.FromResult(usual with { Headers = [.. usual.Headers, ("Last-Modified", $"{stored:R}")] })
+                    : Task.FromResult(usual);
+            await _world.RemoveAsync(Vm);
+            await _world.ChangeAsync(ChangeKind.RemoveNamespace);
+            await _world.ReuseNamesAsync();
+            await _world.OpenTargetAsync(Space);
+            await FailsAsync(ErrorCode.NotFound, ImportAsync("a", _world.Tenant));
+            await ImportAsync("b", _world.Operator);
+            stored = _world.Store.Time.GetUtcNow().AddSeconds(2);
+            await ImportAsync("c", _world.Tenant);
+
+            Task ImportAsync(string name, Caller caller) =>
+                _world.Services.Jobs.RunAsync(
+                    _world.Services.ImportJob,
+                    new()
+                    {
+                        Target = "store",
+                        Object = Image,
+                        Volume = $"{Space}/{name}",
+                        Format = "raw",
+                    },
+                    caller,
+                    default
+                );
+        });
+
+    [Fact]
     public void APoolThatGetsItsNameBackDoesNotGetTheBackupsOfThoseThatHadItMeanwhile() =>
         _world.Run(async () =>
         {
