@@ -6,7 +6,7 @@ namespace Storage.Cluster;
 /// <summary>
 /// Marks a pool that was removed and can still be restored. OSDs keep and heal its PGs as before. For everybody else it
 /// does not exist (<see cref="ClusterMap.WithoutTrash"/>), and its name is free.
-/// <code>removed i64, clock i64, PG copies i64, count i32, ids of the pools that need it i64 each</code>
+/// <code>removed i64, clock i64, PG copies i64, count i32, ids of the pools that it reads from, i64 each</code>
 /// </summary>
 /// <param name="RemovedUnixMilliseconds">When it was removed, for people to read.</param>
 /// <param name="ClockMilliseconds">When its time began, by the clock that monitors keep in common.</param>
@@ -17,8 +17,8 @@ public sealed record TrashMark(long RemovedUnixMilliseconds, long ClockMilliseco
     /// <summary>How each <see cref="AliasOf"/> begins. No new pool gets such a name.</summary>
     public const string AliasPrefix = ".removed.";
 
-    /// <summary>The pools that were in the trash before this one, and whose volumes read from it.</summary>
-    public IReadOnlyList<long> NeededBy { get; init; } = [];
+    /// <summary>The ids of the pools from which its clones and moved volumes read. Those pools may be gone.</summary>
+    public IReadOnlyList<long> ReadsFrom { get; init; } = [];
 
     /// <summary>What capabilities and clients of older releases call a removed pool in place of its name.</summary>
     /// <param name="pool">The pool's id.</param>
@@ -30,7 +30,7 @@ public sealed record TrashMark(long RemovedUnixMilliseconds, long ClockMilliseco
         && RemovedUnixMilliseconds == other.RemovedUnixMilliseconds
         && ClockMilliseconds == other.ClockMilliseconds
         && GroupCopies == other.GroupCopies
-        && NeededBy.SequenceEqual(other.NeededBy);
+        && ReadsFrom.SequenceEqual(other.ReadsFrom);
 
     /// <inheritdoc/>
     public override int GetHashCode() => ClockMilliseconds.GetHashCode();
@@ -46,7 +46,7 @@ public sealed record TrashMark(long RemovedUnixMilliseconds, long ClockMilliseco
 
         return mark with
         {
-            NeededBy = pools,
+            ReadsFrom = pools,
         };
     }
 
@@ -55,8 +55,8 @@ public sealed record TrashMark(long RemovedUnixMilliseconds, long ClockMilliseco
         writer.WriteInt64(RemovedUnixMilliseconds);
         writer.WriteInt64(ClockMilliseconds);
         writer.WriteInt64(GroupCopies);
-        writer.WriteInt32(NeededBy.Count);
-        foreach (long pool in NeededBy)
+        writer.WriteInt32(ReadsFrom.Count);
+        foreach (long pool in ReadsFrom)
         {
             writer.WriteInt64(pool);
         }

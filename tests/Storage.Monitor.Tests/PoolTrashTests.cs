@@ -251,9 +251,49 @@ public sealed class PoolTrashTests
         Assert.Contains("'clones' was restored meanwhile", _cluster.Try("PoolRemove", removal));
         Remove("clones");
         _cluster.Do("PoolRemove", removal);
-        TrashMark read = ClusterMap.Decode(Map.Encode()).FindPool(2)!.Trash!;
-        Assert.Equal([clones], read.NeededBy);
-        Assert.Equal(Map.FindPool(2)!.Trash, read);
+        TrashMark read = ClusterMap.Decode(Map.Encode()).FindPool(clones)!.Trash!;
+        Assert.Equal([2], read.ReadsFrom);
+        Assert.Equal(Map.FindPool(clones)!.Trash, read);
+    }
+
+    [Fact]
+    public void ARestoreSaysThatThePoolOfItsParentsHadToMakeWay()
+    {
+        Create("clones");
+        long parents = Create("parents", "hdd");
+        string rule = _cluster.Listed("parents").Rule;
+        RemoveReader("clones", parents);
+        Remove("parents");
+        _cluster.Do("CrushEdit", new CrushEditRequest { RemoveRule = rule });
+        Assert.Contains("clones in the removed pool 'clones' have lost their parents", Log);
+        Assert.Contains($"The pool with id {parents} is gone for good", RestoreAndTell("clones"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void PoolsThatReadFromEachOtherDoNotWaitForEachOther(bool purges)
+    {
+        (long a, long b, long c) = (Create("a"), Create("b"), Create("c"));
+        RemoveReader("a", b);
+        RemoveReader("b", c);
+        RemoveReader("c", a);
+        if (purges)
+        {
+            _cluster.Do("PoolTrashPurge", new PoolTrashPurgeRequest { Pool = "a" });
+            Assert.Contains(
+                "trash purge 2' first",
+                _cluster.Try("PoolTrashPurge", new PoolTrashPurgeRequest { Pool = "c" })
+            );
+        }
+        else
+        {
+            Assert.Contains("run 'storage pool trash restore 2' now", RestoreAndTell("a"));
+            Assert.Contains(
+                "restore 3' first",
+                _cluster.Try("PoolTrashRestore", new PoolTrashRestoreRequest { Pool = "b" })
+            );
+        }
     }
 
     [Fact]
@@ -335,6 +375,22 @@ public sealed class PoolTrashTests
         (
             (ChangeReply)
                 _cluster.Core.Admin("PoolRemove", new PoolRemoveRequest { Name = name, Confirmed = true }).Reply!
+        ).Message;
+
+    private void RemoveReader(string name, long source) =>
+        _cluster.Do(
+            "PoolRemove",
+            new PoolRemoveRequest
+            {
+                Name = name,
+                Confirmed = true,
+                ReadsFrom = { source },
+            }
+        );
+
+    private string RestoreAndTell(string pool) =>
+        (
+            (ChangeReply)_cluster.Core.Admin("PoolTrashRestore", new PoolTrashRestoreRequest { Pool = pool }).Reply!
         ).Message;
 
     private string Restore(string pool, string name = "") =>

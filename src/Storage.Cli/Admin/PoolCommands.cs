@@ -405,13 +405,13 @@ internal static class PoolCommands
                             run.Get(name),
                             waiver,
                             run.Get(now),
-                            (isChecked, neededBy) =>
+                            (isChecked, ties) =>
                                 PoolRemoval.RemoveAsync(
                                     run.Admin,
                                     run.Get(name),
                                     run.Get(now),
                                     isChecked,
-                                    neededBy,
+                                    ties,
                                     cancellation
                                 ),
                             caller,

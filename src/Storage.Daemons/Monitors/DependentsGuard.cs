@@ -16,7 +16,7 @@ internal sealed class DependentsGuard(ClusterObserver view) : IPoolGuard
         string? newName,
         bool now,
         Principal who,
-        Func<IReadOnlyList<long>, Task<ReadOnlyMemory<byte>>> change,
+        Func<PoolTies, Task<ReadOnlyMemory<byte>>> change,
         CancellationToken cancellation
     )
     {
@@ -36,11 +36,17 @@ internal sealed class DependentsGuard(ClusterObserver view) : IPoolGuard
                         pool,
                         Waiver.None,
                         now,
-                        (_, neededBy) => change(neededBy),
+                        (_, ties) => change(ties),
                         caller,
                         cancellation
                     )
-                    : services.Dependents.RenamePoolAsync(pool, newName, () => change([]), caller, cancellation)
+                    : services.Dependents.RenamePoolAsync(
+                        pool,
+                        newName,
+                        () => change(PoolTies.None),
+                        caller,
+                        cancellation
+                    )
             );
         }
         catch (IOException e)

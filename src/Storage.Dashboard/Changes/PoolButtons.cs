@@ -84,8 +84,7 @@ internal static class PoolButtons
                     run.Subject,
                     Services.Waiver.None,
                     now,
-                    (isChecked, neededBy) =>
-                        PoolRemoval.RemoveAsync(admin, run.Subject, now, isChecked, neededBy, default),
+                    (isChecked, ties) => PoolRemoval.RemoveAsync(admin, run.Subject, now, isChecked, ties, default),
                     run.Caller,
                     default
                 )

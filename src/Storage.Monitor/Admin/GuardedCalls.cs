@@ -32,18 +32,17 @@ internal static class GuardedCalls
             && daemon is { PoolGuard: { } guard, Map: { } map }
             && AdminRights.Judge(who, map, request.Method, AdminVerbKind.Change, request.Body.Span) is null
             ? await guard.ChangeAsync(pool, newName, now, who, HandleAsync, cancellation)
-            : await HandleAsync([]);
+            : await HandleAsync(PoolTies.None);
 
-        Task<ReadOnlyMemory<byte>> HandleAsync(IReadOnlyList<long> neededBy) =>
-            daemon
-                .HandleAdminAsync(neededBy.Count == 0 ? request : With(request, neededBy), who, cancellation)
-                .AsTask();
+        Task<ReadOnlyMemory<byte>> HandleAsync(PoolTies ties) =>
+            daemon.HandleAdminAsync(ties.IsEmpty ? request : With(request, ties), who, cancellation).AsTask();
     }
 
-    private static AdminRequest With(AdminRequest request, IReadOnlyList<long> neededBy)
+    private static AdminRequest With(AdminRequest request, PoolTies ties)
     {
         PoolRemoveRequest removal = PoolRemoveRequest.Parser.ParseFrom(request.Body.Span);
-        removal.NeededBy.Add(neededBy);
+        removal.NeededBy.Add(ties.NeededBy);
+        removal.ReadsFrom.Add(ties.ReadsFrom);
         return request with { Body = removal.ToByteArray() };
     }
 

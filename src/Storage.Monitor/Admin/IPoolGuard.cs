@@ -11,8 +11,8 @@ public interface IPoolGuard
     /// <param name="newName">Its new name; null if it is to be removed.</param>
     /// <param name="now">A removal skips the trash.</param>
     /// <param name="who">Who asks, and has the right to.</param>
-    /// <param name="change">Hands the request to the leader, and gives its reply. For a removal it gets the pools in
-    /// the trash that need this one.</param>
+    /// <param name="change">Hands the request to the leader, and gives its reply. For a removal it gets the pool's
+    /// ties to others.</param>
     /// <param name="cancellation">The caller has left.</param>
     /// <exception cref="RefusedException">Something stands against it, or the leader has refused.</exception>
     Task<ReadOnlyMemory<byte>> ChangeAsync(
@@ -20,7 +20,7 @@ public interface IPoolGuard
         string? newName,
         bool now,
         Principal who,
-        Func<IReadOnlyList<long>, Task<ReadOnlyMemory<byte>>> change,
+        Func<PoolTies, Task<ReadOnlyMemory<byte>>> change,
         CancellationToken cancellation
     );
 }

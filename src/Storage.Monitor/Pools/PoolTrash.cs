@@ -45,13 +45,33 @@ internal static class PoolTrash
 
     /// <summary>The removed pools whose volumes read from a removed pool.</summary>
     public static IEnumerable<PoolInfo> Needing(MapDraft draft, PoolInfo pool) =>
-        In(draft.Pools).Where(other => pool.Trash!.NeededBy.Contains(other.Id));
+        In(draft.Pools).Where(other => other.Trash!.ReadsFrom.Contains(pool.Id));
+
+    /// <summary>Whether a removed pool reads from another, also by way of further removed ones. Pools that read from
+    /// each other must not wait for each other.</summary>
+    public static bool ReadsFrom(MapDraft draft, PoolInfo reader, PoolInfo source)
+    {
+        List<long> reached = [reader.Id];
+        for (int i = 0; i < reached.Count; i++)
+        {
+            reached.AddRange([.. (draft.FindPool(reached[i])?.Trash?.ReadsFrom ?? []).Except(reached)]);
+        }
+
+        return reached.Contains(source.Id);
+    }
 
     /// <summary>Moves a pool to the trash.</summary>
-    public static void Put(MapDraft draft, PoolInfo pool, IReadOnlyList<long> neededBy)
+    public static void Put(MapDraft draft, PoolInfo pool, PoolTies ties)
     {
         var mark = new TrashMark(draft.UnixMilliseconds, draft.ClockMilliseconds, PoolLimits.CopiesOf(draft.Pools));
-        Mark(draft, pool, mark with { NeededBy = neededBy });
+
+        // Such a pool may have been down at its own removal, and could not tell then.
+        foreach (PoolInfo other in In(draft.Pools).Where(other => ties.NeededBy.Contains(other.Id)).ToArray())
+        {
+            Mark(draft, other, other.Trash! with { ReadsFrom = [.. other.Trash.ReadsFrom.Union([pool.Id])] });
+        }
+
+        Mark(draft, pool, mark with { ReadsFrom = [.. draft.Pools.Select(one => one.Id).Intersect(ties.ReadsFrom)] });
         TakeRightsAlong(draft, pool);
     }
 

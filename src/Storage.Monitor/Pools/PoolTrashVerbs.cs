@@ -69,26 +69,41 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
         );
 
         // The other pool would be purged in its time, under clones that are in use again.
-        if (PoolTrash.In(draft.Pools).FirstOrDefault(other => other.Trash!.NeededBy.Contains(pool.Id)) is { } needed)
+        IReadOnlyList<long> sources = pool.Trash!.ReadsFrom;
+        PoolInfo[] needed = [.. PoolTrash.In(draft.Pools).Where(other => sources.Contains(other.Id))];
+        if (needed.FirstOrDefault(other => !PoolTrash.ReadsFrom(draft, other, pool)) is { } first)
         {
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,
-                $"volumes of pool '{pool.Name}' read from pool '{needed.Name}', which is in the trash too: run "
-                    + $"'storage pool trash restore {needed.Id}' first"
+                $"volumes of pool '{pool.Name}' read from pool '{first.Name}', which is in the trash too: run "
+                    + $"'storage pool trash restore {first.Id}' first"
             );
         }
 
         PoolTrash.Restore(draft, pool, name);
         string done = $"pool '{pool.Name}' (id {pool.Id}) is restored{(name == pool.Name ? "" : $" as '{name}'")}";
         draft.Log(EventLevel.Warn, "admin", done);
-        return $"{done} (epoch {draft.Epoch}). If backup targets were open to it (--allow), or if the whole pool was "
-            + "mirrored, set that up again.";
+        IEnumerable<string> advice =
+        [
+            $"{done} (epoch {draft.Epoch}).",
+            .. sources
+                .Where(id => draft.FindPool(id) is null)
+                .Select(id =>
+                    $"The pool with id {id} is gone for good, so the volumes here that were cloned or moved from it "
+                    + "cannot be read: restore those from backups."
+                ),
+            .. needed.Select(other =>
+                $"Some of its volumes read from pool '{other.Name}': run 'storage pool trash restore {other.Id}' now."
+            ),
+            "If backup targets were open to it (--allow), or if the whole pool was mirrored, set that up again.",
+        ];
+        return string.Join(' ', advice);
     }
 
     private static string Purge(MapDraft draft, PoolTrashPurgeRequest request)
     {
         PoolInfo pool = PoolTrash.Find(draft.Pools, request.Pool);
-        if (PoolTrash.Needing(draft, pool).FirstOrDefault() is { } other)
+        if (PoolTrash.Needing(draft, pool).FirstOrDefault(one => !PoolTrash.ReadsFrom(draft, pool, one)) is { } other)
         {
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,
@@ -141,7 +156,7 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             return $"{done}. {finality}";
         }
 
-        PoolTrash.Put(draft, pool, [.. PoolTrash.In(draft.Pools).Select(one => one.Id).Intersect(request.NeededBy)]);
+        PoolTrash.Put(draft, pool, new PoolTies(request.NeededBy, request.ReadsFrom));
         draft.Log(EventLevel.Warn, "admin", $"pool '{pool.Name}' removed to the trash (id {pool.Id})");
         string word = PoolTrash.In(draft.Pools).Count(one => one.Name == pool.Name) > 1 ? $"{pool.Id}" : pool.Name;
         return leader.Trash.FindNeed(draft.Base, pool) is { } need

@@ -23,7 +23,7 @@ public static class PoolRemoval
     /// <param name="pool">The pool's name.</param>
     /// <param name="now">It skips the trash.</param>
     /// <param name="isChecked">The caller has looked after its dependents, so the monitor need not.</param>
-    /// <param name="neededBy">The pools in the trash that the caller has found to need this one.</param>
+    /// <param name="ties">What the caller has found in doing so.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="RpcException">The monitors refuse, or do not answer.</exception>
     public static async Task<ChangeReply> RemoveAsync(
@@ -31,18 +31,20 @@ public static class PoolRemoval
         string pool,
         bool now,
         bool isChecked,
-        IReadOnlyList<long> neededBy,
+        PoolTies ties,
         CancellationToken cancellation
     )
     {
         ArgumentNullException.ThrowIfNull(admin);
+        ArgumentNullException.ThrowIfNull(ties);
 
         // Older monitors refuse the field, and below that level every removal is final anyway.
         var request = new PoolRemoveRequest
         {
             Name = pool,
             Confirmed = true,
-            NeededBy = { neededBy },
+            NeededBy = { ties.NeededBy },
+            ReadsFrom = { ties.ReadsFrom },
             Now = now && (await StateExport.ReadMapAsync(admin, cancellation)).Level >= FormatLevel.PoolTrash,
         };
         ChangeReply reply;

@@ -14,8 +14,8 @@ public sealed class DependentService(ServiceContext context)
     /// <param name="pool">The pool's name.</param>
     /// <param name="waiver">What the operator accepts.</param>
     /// <param name="now">The pool skips the trash.</param>
-    /// <param name="remove">Asks the monitors, and tells them whether the dependents were checked, and which pools in
-    /// the trash need this one. They check for a process that may not read the pools, and refuse a pool that does not
+    /// <param name="remove">Asks the monitors, and tells them whether the dependents were checked, and the pool's ties
+    /// to others. They check for a process that may not read the pools, and refuse a pool that does not
     /// exist.</param>
     /// <param name="caller">Who asks.</param>
     /// <param name="cancellation">Gives up.</param>
@@ -24,14 +24,14 @@ public sealed class DependentService(ServiceContext context)
         string pool,
         Waiver waiver,
         bool now,
-        Func<bool, IReadOnlyList<long>, Task<T>> remove,
+        Func<bool, PoolTies, Task<T>> remove,
         Caller caller,
         CancellationToken cancellation
     )
     {
         if (await PlanRemovalAsync(pool, waiver, now, caller, cancellation) is not { } change)
         {
-            return await remove(waiver == Waiver.Dependents, []);
+            return await remove(waiver == Waiver.Dependents, PoolTies.None);
         }
 
         ulong removal = context.Store.NewNumber();
@@ -41,7 +41,12 @@ public sealed class DependentService(ServiceContext context)
         {
             await inquiry.TryAsync(inquiry.Pool, () => departures.CloseAsync(inquiry.Pool, removal, cancellation));
             await context.Client.ConfirmMapAsync(cancellation); // a clone may lie in a pool that is newer than the map
-            return await ChangeAsync(inquiry, () => remove(true, [.. inquiry.NeededBy]));
+
+            // Without a trash the ties serve nothing, and a monitor of release 1.4 would refuse their fields.
+            var ties = new PoolTies(inquiry.NeededBy, inquiry.ReadsFrom);
+            return await ChangeAsync(inquiry, () =>
+                remove(true, inquiry.Map.Level < FormatLevel.PoolTrash ? PoolTies.None : ties)
+            );
         }
         catch
         {

@@ -57,8 +57,7 @@ internal sealed class Inquiry(
     public VolumeInfo Volume => change.Volume!;
 
     /// <summary>The pools that may have volumes, groups, schedules and jobs.</summary>
-    public IEnumerable<PoolInfo> VolumePools =>
-        Map.VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool) && pool.Application != PoolInfo.MirrorApplication);
+    public IEnumerable<PoolInfo> VolumePools => Map.VisiblePools.Where(ProtectedPools.TakesVolumes);
 
     /// <summary>Those pools without the subject's.</summary>
     public IEnumerable<PoolInfo> OtherPools => VolumePools.Where(pool => pool.Id != Pool.Id);
@@ -67,6 +66,9 @@ internal sealed class Inquiry(
 
     /// <summary>The ids of the pools in the trash whose volumes read from a pool that is removed.</summary>
     public HashSet<long> NeededBy { get; } = [];
+
+    /// <summary>The ids of the pools from which the volumes of a pool that is removed read.</summary>
+    public HashSet<long> ReadsFrom { get; } = [];
 
     /// <summary>The pools that could not be read, and whether a dependent there could have been harmed.</summary>
     public IReadOnlyList<(string Pool, string Why, bool Matters)> Gaps => _gaps;

@@ -240,7 +240,7 @@ internal sealed class DependencyWorld : IDisposable
             pool,
             waiver,
             now,
-            (_, neededBy) =>
+            (_, ties) =>
                 AdminAsync(
                     "PoolRemove",
                     new Admin.PoolRemoveRequest
@@ -248,7 +248,8 @@ internal sealed class DependencyWorld : IDisposable
                         Name = pool,
                         Confirmed = true,
                         Now = now,
-                        NeededBy = { neededBy },
+                        NeededBy = { ties.NeededBy },
+                        ReadsFrom = { ties.ReadsFrom },
                     }
                 ),
             Operator,

@@ -31,13 +31,24 @@ public sealed class PoolRemovalTests : IDisposable
             await (purges ? _world.RemoveAsync(Vm) : _world.Jobs.ExpectAsync("slow/vm", 1));
         });
 
-    [Fact]
-    public void ClonesComeBackOnlyAfterThePoolOfTheirParents() =>
+    // Either pool can tell of the tie, so one of them may be down.
+    [Theory]
+    [InlineData("")]
+    [InlineData("slow")]
+    [InlineData("pool")]
+    public void ClonesComeBackOnlyAfterThePoolOfTheirParents(string down) =>
         _world.Run(async () =>
         {
             await _world.CloneAsync(Vm, "slow/clone");
-            await _world.RemovePoolAsync("slow");
-            await _world.RemovePoolAsync("pool");
+            foreach ((string pool, long id) in ((string, long)[])[("slow", 3), ("pool", 1)])
+            {
+                await (pool == down ? _world.SetDownAsync(pool) : Task.CompletedTask);
+                await _world.RemovePoolAsync(pool);
+                _world.Monitor.EditPool(id, removed => removed with { Size = 3, MinSize = 2 });
+                await _world.ShowMapAsync();
+                await _world.Jobs.PauseAsync(TimeSpan.FromMinutes(1));
+            }
+
             Assert.Contains("'storage pool trash restore 1' first", await RefusalAsync(RestoreAsync("slow")));
             Assert.Contains("'storage pool trash purge 3' first", await RefusalAsync(PurgeAsync("pool")));
             await RestoreAsync("1");

@@ -26,9 +26,19 @@ internal static class VolumeFinder
             await AddChildrenAsync(inquiry, volume.Place, children, $"volume {volume.Name}", 0);
             if (parent is not null && parent.PoolId != pool.Id && parents.Add(parent))
             {
+                inquiry.ReadsFrom.Add(parent.PoolId);
                 AddParent(inquiry, parent);
             }
         });
+
+        // These have told at their own removal, so this pool need not answer.
+        foreach (PoolInfo removed in inquiry.Map.WithTrash.TrashedPools)
+        {
+            if (removed.Trash!.ReadsFrom.Contains(pool.Id))
+            {
+                AddTrashedPool(inquiry, removed);
+            }
+        }
 
         // Only the clones' own headers are left to ask, which costs a read for each volume of the cluster.
         if (inquiry.Gaps.Any(gap => gap.Pool == pool.Name))
