@@ -179,6 +179,11 @@ class TableTests(unittest.TestCase):
         bugs = [patch.stem for patch in ROOT.glob("tests/mutations/*.patch")]
         self.assertCountEqual(bugs, [bug for one in runs for bug in one.arguments])
 
+    def test_the_manual_tells_the_alerts_of_every_scenario(self) -> None:
+        lines = (ROOT / "docs/internals/simulation.md").read_text().partition("| scenario | alerts |")[2].splitlines()
+        named = {name for line in lines if line.startswith("|") for name in re.findall("`(.*?)`", line.split("|")[1])}
+        self.assertEqual([], [file.stem for file in ROOT.glob("cluster/faults/*.json") if file.stem not in named])
+
 
 if __name__ == "__main__":
     sys.exit(runner.main(sys.argv[1:], fake_soaks, ["sh", "-c", FAKE, "fake"]))
