@@ -37,6 +37,7 @@ public sealed class QueryParameterTests : IAsyncLifetime
     [InlineData("1700000000")]
     [InlineData("_=12&utm_source=mail")]
     [InlineData("id=5&session=abc&Policy=x&prefix=p")]
+    [InlineData("layout=grid&max-parts=1&x-id=42")]
     [InlineData("bucket=box&key=k&etag=1")]
     [InlineData("Content-Type=text%2Fhtml&response-x=1&If-Match=other")]
     public async Task AReadOfAnObjectPassesOverWhatMeansNothing(string query)
@@ -53,6 +54,9 @@ public sealed class QueryParameterTests : IAsyncLifetime
     [InlineData("GET /box?versioning&withUpdatedAt=true", 200)]
     [InlineData("GET /box/k?tagging&v=1", 200)]
     [InlineData("GET /box/k?action=view", 200)]
+    [InlineData("GET /box?location&prefix=&delimiter=%2F", 200)]
+    [InlineData("GET /box?list-type=2&Prefix=a", 501)]
+    [InlineData("GET /box?versioning&versionId=1", 501)]
     [InlineData("GET /?Action=DeleteAccessKey&AccessKeyId=A&Version=2010-05-08", 501)]
     [InlineData("GET /?list-type=2", 501)]
     [InlineData("GET /box?events=s3%3AObjectCreated", 501)]

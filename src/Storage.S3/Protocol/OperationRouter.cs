@@ -100,7 +100,7 @@ internal static class OperationRouter
     private static void CheckName(HttpRequest request, S3Action action)
     {
         string meant = request.Query["x-id"].ToString();
-        if (meant.Length > 0 && Enum.TryParse(meant, out S3Action other) && other != action)
+        if (meant is [>= 'A', ..] && Enum.TryParse(meant, out S3Action other) && other != action)
         {
             throw new S3Exception(
                 S3Error.InvalidRequest,

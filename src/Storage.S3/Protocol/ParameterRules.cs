@@ -14,7 +14,7 @@ internal static class ParameterRules
 {
     // What S3, MinIO and Ceph define, and no row of the table has.
     private const string UnservedOfKey =
-        "annotation encryption lambdaArn layout renameObject restore select select-type torrent";
+        "annotation encryption lambdaArn renameObject restore select select-type torrent";
     private const string UnservedOfBucket =
         "abac analytics events max-directory-buckets metadataConfiguration metadataInventoryTable "
         + "metadataJournalTable metadataTable metrics replication-check replication-metrics replication-reset "
@@ -77,7 +77,7 @@ internal static class ParameterRules
                 continue;
             }
 
-            if (IsRead(request) ? s_defined[scope].Contains(name) : !s_headers.Contains(name))
+            if (IsRead(request) ? ChangesRead(operation, scope, name) : !s_headers.Contains(name))
             {
                 return name;
             }
@@ -145,6 +145,17 @@ internal static class ParameterRules
     }
 
     private static bool IsRead(HttpRequest request) => request.Method is "GET" or "HEAD";
+
+    // A plain listing is also what a read becomes whose path is too short. Every other read is beyond such doubt, and
+    // passes over the parameters of other operations.
+    private static bool ChangesRead(ServedOperation? operation, S3Scope scope, string name) =>
+        s_defined[scope].Contains(name)
+        && (
+            operation is null
+            || (scope != S3Scope.Key && !operation.Selectors.Any())
+            || s_subresources.Contains(name)
+            || operation.Parameters.Append("versionId").Contains(name, StringComparer.OrdinalIgnoreCase)
+        );
 
     private static bool Lists(ServedOperation operation, string name) =>
         operation.Parameters.Contains(name) || operation.Selectors.Any(selector => selector.Split('=')[0] == name);
