@@ -135,7 +135,7 @@ public sealed class PoolTrashTests
     [Fact]
     public void ItExpiresByTheMonitorsClockWhoeverLeadsAndWhateverTheWallClockSays()
     {
-        _cluster.Do("ConfigSet", new ConfigSetRequest { Key = KnownSettings.PoolTrashTime.Name, Value = "100" });
+        _cluster.Do("ConfigSet", new ConfigSetRequest { Key = KnownSettings.PoolTrashTime.Name, Value = "100s" });
         Create("vms");
         Remove("vms");
         _cluster.Core.WallClockError = TimeSpan.FromDays(30);

@@ -21,8 +21,18 @@ public sealed class TypedSettingTests
     }
 
     [Theory]
+    [InlineData("osd_deep_scrub_interval", "7", "7 s")]
+    [InlineData("mon_pool_trash_time", "6m", "360 s (6 minutes)")]
+    [InlineData("mon_pool_trash_time", "172800", "172800 s (2 days)")]
+    [InlineData("osd_read_cache_limit", "100", "100 bytes")]
+    [InlineData("osd_max_backfills", "3", "3")]
+    public void TheAnswerNamesTheUnit(string key, string typed, string understood) =>
+        Assert.Equal(understood, Cluster.KnownSettings.Understood(key, typed));
+
+    [Theory]
     [InlineData("mon_osd_down_out_interval", "6M", "two ways")]
     [InlineData("mon_osd_down_out_interval", "2y", "from 0 to 31536000")]
+    [InlineData("mon_pool_trash_time", "7", "7d for days")]
     [InlineData("osd_max_backfills", "1.000", "two ways")]
     [InlineData("osd_scrub_begin_hour", "22.30", "no whole number")]
     public void ADoubtfulValueIsRefused(string key, string typed, string words)

@@ -158,7 +158,7 @@ internal static class VolumeTransferCommands
         {
             Description = "The snapshot since which changes are written; all data without.",
         };
-        var start = new Option<long>("--start")
+        var start = new Option<string?>("--start")
         {
             Description = "Begin at this byte of the volume, to go on with a stream that was cut off.",
         };
@@ -181,7 +181,12 @@ internal static class VolumeTransferCommands
                     run.Get(file),
                     (transfers, to, caller) =>
                         transfers.ExportChangesAsync(
-                            new ChangesExport(run.Get(name), to, run.Get(from), run.Get(start)),
+                            new ChangesExport(
+                                run.Get(name),
+                                to,
+                                run.Get(from),
+                                Amount.ParseBytes(run.Get(start) ?? "0")
+                            ),
                             caller,
                             cancellation
                         ),

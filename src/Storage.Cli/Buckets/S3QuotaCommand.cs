@@ -17,7 +17,7 @@ internal static class S3QuotaCommand
             Description = "Bytes of all objects, with a unit; without it there is no limit.",
             HelpName = "SIZE",
         };
-        var objects = new Option<long?>("--max-objects") { Description = "Objects, each version for itself." };
+        var objects = new Option<string?>("--max-objects") { Description = "Objects, each version for itself." };
         var buckets = new Option<int?>("--max-buckets") { Description = "Buckets of the user." };
         return new Verb(
             "quota",
@@ -37,7 +37,7 @@ internal static class S3QuotaCommand
                 var quota = new S3Limits
                 {
                     MaxBytes = run.Get(size) is { } text ? Amount.ParseBytes(text, ServiceCalls.Warn) : null,
-                    MaxObjects = run.Get(objects),
+                    MaxObjects = run.Get(objects) is { } count ? Amount.ParseCount(count, "objects") : null,
                     MaxBuckets = run.Get(buckets),
                 };
                 S3QuotaChange change = (run.Get(user), run.Get(bucket)) switch

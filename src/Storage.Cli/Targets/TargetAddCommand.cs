@@ -15,7 +15,7 @@ internal static class TargetAddCommand
         Option<string[]> hosts = TargetCommands.Hosts("A host that may use it, by its name; may be repeated.");
         Option<bool> nvme = Flag("--nvme", "Export it by NVMe/TCP.");
         Option<bool> iscsi = Flag("--iscsi", "Export it by iSCSI.");
-        var blockSize = new Option<int?>("--block-size")
+        var blockSize = new Option<string?>("--block-size")
         {
             Description = "Bytes of a logical block. Default: 512, which ESXi needs.",
             HelpName = "512|4096",
@@ -61,7 +61,8 @@ internal static class TargetAddCommand
                     throw new OperatorException("give either --nvme with --host NQN, or --iscsi with --initiator IQN.");
                 }
 
-                if (run.Get(blockSize) is not (null or 512 or 4096))
+                long? blockBytes = run.Get(blockSize) is { } typed ? Amount.ParseBytes(typed) : null;
+                if (blockBytes is not (null or 512 or 4096))
                 {
                     throw new OperatorException("--block-size must be 512 or 4096.");
                 }
@@ -71,7 +72,7 @@ internal static class TargetAddCommand
                     Volume = run.Get(volume),
                     Protocol = run.Get(nvme) ? "nvme" : "iscsi",
                     Hosts = { run.Get(hosts) ?? [] },
-                    BlockSize = run.Get(blockSize) ?? 0,
+                    BlockSize = (int)(blockBytes ?? 0),
                     ReadOnly = run.Get(readOnly),
                     Authenticate = run.Get(chap) || run.Has(user),
                     Mutual = run.Get(mutual) || run.Has(targetUser),

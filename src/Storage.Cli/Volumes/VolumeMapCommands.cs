@@ -22,7 +22,7 @@ internal static class VolumeMapCommands
         var via = new Option<string?>("--via") { Description = "The transport; default: the first that works." };
         via.AcceptOnlyFromAmong([.. Enum.GetValues<MapTransport>().Select(transport => Word(transport))]);
         var readOnly = new Option<bool>("--read-only") { Description = "The device refuses writes." };
-        var blockSize = new Option<int?>("--block-size")
+        var blockSize = new Option<string?>("--block-size")
         {
             Description = "Bytes of a logical block: 512, the default, or 4096.",
             HelpName = "BYTES",
@@ -55,7 +55,7 @@ internal static class VolumeMapCommands
                 {
                     Via = run.Get(via) is { } word ? Enum.Parse<MapTransport>(word, ignoreCase: true) : null,
                     IsReadOnly = run.Get(readOnly),
-                    BlockSize = run.Get(blockSize),
+                    BlockSize = run.Get(blockSize) is { } typed ? int.CreateSaturating(Amount.ParseBytes(typed)) : null,
                     IsPersistent = run.Get(persist),
                     Passphrase = keyFile is null ? null : PassphraseOptions.Read(keyFile, "").ToByteArray(),
                     KeyFile = keyFile is null or "-" || IsDescriptor(keyFile) ? null : keyFile,

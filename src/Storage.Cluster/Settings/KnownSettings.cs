@@ -149,7 +149,7 @@ public static class KnownSettings
     public static Setting<TimeSpan> PoolTrashTime { get; } =
         Declare(
             "mon_pool_trash_time",
-            Seconds(0, 31_536_000),
+            Kept(mostDays: 365),
             "86400",
             "a [removed pool](../operate/pools.md#removing-and-restoring-a-pool) can be restored for so long; 0: not "
                 + "at all",
@@ -456,17 +456,21 @@ public static class KnownSettings
     /// <returns>What is wrong, or null; notes are not judged.</returns>
     public static string? JudgeValue(string key, string value) => Find(key)?.Judge(value);
 
-    /// <summary>Says how a value was read, as in <c>600 s</c> for <c>10m</c>.</summary>
+    /// <summary>Says how a value was read, as in <c>600 s (10 minutes)</c> for <c>10m</c>.</summary>
     /// <param name="key">The setting.</param>
     /// <param name="value">What an operator has typed.</param>
-    /// <returns>The value itself if it is stored as it is.</returns>
+    /// <returns>The value itself if it is no time or size, and is stored as it is.</returns>
     public static string Understood(string key, string value) =>
-        Find(key) is { } setting
-        && setting.Judge(value) is null
-        && setting.ToStored(value) is var stored
-        && stored != value
-            ? $"{stored} {setting.Unit}".TrimEnd()
-            : value;
+        Find(key) is not { } setting || setting.Judge(value) is not null
+            ? value
+            : (setting.ToStored(value), setting.Unit) switch
+            {
+                (var stored, "s") when double.Parse(stored, CultureInfo.InvariantCulture) is >= 60 and var seconds =>
+                    $"{stored} s ({Durations.Words(TimeSpan.FromSeconds(seconds))})",
+                (var stored, "s") => $"{stored} s",
+                (var stored, "bytes") when stored.All(char.IsAsciiDigit) => $"{stored} bytes",
+                var (stored, unit) => stored == value ? value : $"{stored} {unit}".TrimEnd(),
+            };
 
     /// <summary>Whether a setting may be set for somebody.</summary>
     /// <param name="section">Whom: global, mon, osd, osd.3.</param>

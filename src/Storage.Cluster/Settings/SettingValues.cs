@@ -58,6 +58,19 @@ internal static class SettingValues
                     : Plain((decimal)Durations.Parse(text).TotalSeconds),
         };
 
+    /// <summary>A time for which data is kept. A bare number that would also do as days is refused.</summary>
+    public static SettingValues<TimeSpan> Kept(int mostDays)
+    {
+        SettingValues<TimeSpan> seconds = Seconds(0, TimeSpan.FromDays(mostDays).TotalSeconds);
+        return seconds with
+        {
+            ToStored = text =>
+                Number(0, mostDays, "").Parse(text).IsValid
+                    ? Plain((decimal)Durations.ParseKept(text).TotalSeconds)
+                    : seconds.ToStored(text),
+        };
+    }
+
     public static SettingValues<string> Choice(params string[] words)
     {
         string range = $"{string.Join(", ", words[..^1])} or {words[^1]}";

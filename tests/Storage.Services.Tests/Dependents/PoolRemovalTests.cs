@@ -66,7 +66,7 @@ public sealed class PoolRemovalTests : IDisposable
             await _world.RemovePoolAsync("slow");
             await _world.AdminAsync(
                 "ConfigSet",
-                new Admin.ConfigSetRequest { Key = "mon_pool_trash_time", Value = now ? "100" : "0" }
+                new Admin.ConfigSetRequest { Key = "mon_pool_trash_time", Value = now ? "100s" : "0" }
             );
             Assert.Contains(
                 "'storage pool trash purge 3'",
