@@ -17,21 +17,12 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
     private const int RestPerWork = 100;
     private static readonly TimeSpan s_shortestRest = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_poolPatience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan s_closingPatience = TimeSpan.FromMinutes(10);
 
     private TimeSpan _rest;
 
     /// <summary>The buckets of all S3 users, as an operator sees them.</summary>
     public OperatorBuckets Buckets { get; } = new(client, TimeProvider.System, log);
-
-    // The last census may be a day old, and would bill what was removed since.
-    internal UsageArchive Usage
-    {
-        get
-        {
-            var pools = new BilledPools(NewStore(), warn: text => log.LogWarning("records of usage: {Problem}", text));
-            return new(client, Buckets, token => CountAnewAsync(pools, token)) { Pools = pools };
-        }
-    }
 
     internal Census? LastCensus { get; private set; }
 
@@ -50,6 +41,25 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
             cancellation,
             pool => throw new SilentPoolException(pool)
         );
+
+    /// <summary>Writes the records of the hours that are over. The space of a pool that stays silent is not billed for
+    /// them: hours that are made up later would have the sizes of that later time, in every pool.</summary>
+    internal async Task CloseHoursAsync(DateTimeOffset now, CancellationToken cancellation)
+    {
+        VolumeStore volumes = NewStore();
+        using var round = new PoolRound(volumes, s_closingPatience) { LimitsListings = true };
+        var pools = new BilledPools(volumes, round, Warn);
+
+        // The last census may be a day old, and would bill what was removed since.
+        var archive = new UsageArchive(client, Buckets, token => CountAnewAsync(pools, token)) { Pools = pools };
+        await archive.CloseAsync(now, cancellation);
+        foreach (string pool in round.Unread)
+        {
+            Warn($"pool {pool} does not answer, so its space is not billed for the last hour");
+        }
+
+        void Warn(string text) => log.LogWarning("records of usage: {Problem}", text);
+    }
 
     /// <summary>Reads in all pools what health reports of jobs and schedules. A pool that does not answer is left
     /// out: health reports its PGs.</summary>

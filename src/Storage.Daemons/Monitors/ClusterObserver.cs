@@ -302,7 +302,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         if (daemon.IsLeader && UsageKey.HourOf(now) != _closedBefore && AgeAt(now) > s_young)
         {
             ClusterData data = await OpenDataAsync(cancellation);
-            await (data.Buckets.IndexPool is null ? Task.CompletedTask : data.Usage.CloseAsync(now, cancellation));
+            await (data.Buckets.IndexPool is null ? Task.CompletedTask : data.CloseHoursAsync(now, cancellation));
             _closedBefore = UsageKey.HourOf(now);
         }
     }
