@@ -55,6 +55,44 @@ public sealed class ProtectionTests : IDisposable
             Assert.False((await ShownAsync()).HasLastBackup);
         });
 
+    [Fact]
+    [Trait("Length", "long")]
+    public void ARenamedVolumesBackupIsNeitherDisplacedByANamesakeNorShownOnceItIsGone() =>
+        Run(async () =>
+        {
+            const string Renamed = "fast/shop/web";
+            List<string> warnings = [];
+            Caller told = Caller.Self with { Warn = warnings.Add };
+            var kept = (await _backups.BackUpAsync(Disk)).Backup.Backups.Single();
+            await Services.Volumes.RenameAsync(new() { Volume = Disk, NewName = Renamed }, told, default);
+            Assert.Contains("keep the name", Assert.Single(warnings));
+
+            await _world.CreateAsync(Disk, 0);
+            await _backups.BackUpAsync(
+                new CreateBackupRequest
+                {
+                    Volumes = { Disk },
+                    Keep = new() { Last = 1 },
+                }
+            );
+            await Services.Backups.PruneAsync(
+                new()
+                {
+                    Target = "store",
+                    Keep = new() { Last = 1 },
+                },
+                told,
+                default
+            );
+            Assert.Equal(2, (await _backups.ListAsync()).Backups.Count);
+            Assert.Contains("2 volumes were called", warnings[1]);
+
+            Assert.Equal(kept.Time, (await ShownAsync(Renamed)).LastBackup);
+            await Services.Backups.RemoveAsync(new() { Target = "store", Backups = { kept.Name } }, told, default);
+            Assert.False((await ShownAsync(Renamed)).HasLastBackup);
+            Assert.True((await ShownAsync()).HasLastBackup);
+        });
+
     [Theory]
     [InlineData("trash")]
     [InlineData("remove")]
@@ -173,6 +211,35 @@ public sealed class ProtectionTests : IDisposable
             await ExpectLapseAsync("backup target store is gone");
             await _backups.AddTargetAsync();
             Assert.Empty(await SurveyAsync());
+        });
+
+    [Fact]
+    public void SoIsOneWhoseCreatorHasLostARightOrWasMadeAgain() =>
+        Run(async () =>
+        {
+            await ScheduleAsync(_shop);
+            await OpenTargetAsync("fast/shop:restore");
+            await ExpectLapseAsync("no longer open to its creator");
+            await OpenTargetAsync("fast");
+            Assert.Empty(await SurveyAsync());
+
+            Entity shop = Store.Client.Map!.Security.Entities["shop"];
+            await ReplaceAsync(shop with { Rights = Capabilities.Parse("volumes r pool=fast namespace=shop") });
+            await ExpectLapseAsync("may no longer write there");
+            await ReplaceAsync(shop with { Created = Store.Client.Map.Epoch });
+            await ExpectLapseAsync("was withdrawn");
+
+            Task OpenTargetAsync(string allow) =>
+                Services.BackupTargets.AddAsync(new(_backups.Target(allow)) { Replace = true }, Caller.Self, default);
+
+            async Task ReplaceAsync(Entity identity)
+            {
+                ClusterSecurity before = _world.Volumes.Cluster.Monitor.Map.Security;
+                _world.Volumes.Cluster.Monitor.ChangeNow(change =>
+                    change.Security = before.With(identity).ChangesSince(before)
+                );
+                await Store.Client.ConfirmMapAsync(default);
+            }
         });
 
     [Fact]

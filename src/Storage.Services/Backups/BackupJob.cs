@@ -122,7 +122,7 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
         }
 
         var loop = new LoopCalls();
-        BackupSeries? series = request.Series.Length > 0 ? new(request.Series, context.Store, cancellation) : null;
+        var history = new BackupHistory(context.Store, cancellation);
         CreateBackupResult result = await access.WithRepositoryAsync(
             RetryPolicy.Patient,
             repository =>
@@ -132,7 +132,8 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
                         ? DateTimeOffset.FromUnixTimeMilliseconds(state.BeganUnixMilliseconds)
                         : null,
                     Made = Made,
-                    Series = series,
+                    Series = request.Series.Length > 0 ? request.Series : null,
+                    History = history,
                 }.RunAsync(request, state.Volume?.Id),
             cancellation,
             create: true

@@ -5,8 +5,14 @@ namespace Storage.Services;
 /// <summary>Applies retention rules, and frees the space of removed backups. Runs on the thread pool.</summary>
 /// <param name="repository">The backups.</param>
 /// <param name="access">The caller.</param>
+/// <param name="history">Asks the cluster; null if there is none.</param>
 /// <param name="cancellation">Gives up.</param>
-internal sealed class BackupPruning(Repository repository, BackupAccess access, CancellationToken cancellation)
+internal sealed class BackupPruning(
+    Repository repository,
+    BackupAccess access,
+    BackupHistory? history,
+    CancellationToken cancellation
+)
 {
     private readonly ExpiredBackups _expired = new(repository);
 
@@ -25,7 +31,7 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
             }
 
             List<(BackupName Name, VolumeBackup? Content)> read = await ReadAsync(all, static (_, _) => { });
-            if (!access.Rights.IsOperator && read.Exists(backup => backup.Content is { ByOperator: null }))
+            if (!access.Rights.IsOperator && read.Exists(IsUnmarked))
             {
                 access.Caller.Warn(
                     $"the backups of {volume} that release 1.4 or an older one has made may be an operator's, so only "
@@ -39,7 +45,7 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
                     : read.Where(backup => backup.Content?.ByOperator is false).GroupBy(_ => true)
             )
             {
-                removed.AddRange(await RemoveExpiredAsync(apart, rules));
+                removed.AddRange(await RemoveExpiredAsync([.. apart], rules));
             }
         }
 
@@ -50,9 +56,9 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
     /// each backup of the volumes.</summary>
     /// <param name="made">The backup that was just made of each volume. A later one has its time from a wrong clock, so
     /// it stays and displaces no other.</param>
-    /// <param name="series">The series.</param>
+    /// <param name="series">See <see cref="VolumeBackup.Series"/>.</param>
     /// <param name="rules">Which stay.</param>
-    public async Task ExpireSeriesAsync(IEnumerable<BackupName> made, BackupSeries series, Retention rules)
+    public async Task ExpireSeriesAsync(IEnumerable<BackupName> made, string series, Retention rules)
     {
         foreach (BackupName newest in made)
         {
@@ -60,40 +66,28 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
                 (await repository.ListAsync(newest.Volume, cancellation)).Where(backup => backup.Time <= newest.Time),
                 (backup, why) => access.Caller.Warn($"backup {backup} cannot be read, so no rule removes it: {why}")
             );
-            read.RemoveAll(one => one.Content?.Series != series.Name);
+            read.RemoveAll(one => one.Content?.Series != series);
             read.RemoveAll(one => one.Content!.ByOperator == !access.Rights.IsOperator);
-            if (!access.Rights.IsOperator && read.Exists(IsUnmarked) && !await series.IsOfTenantsScheduleAsync(newest))
+            if (
+                !access.Rights.IsOperator
+                && read.Exists(IsUnmarked)
+                && !await history!.IsOfTenantsScheduleAsync(newest, series)
+            )
             {
                 read.RemoveAll(IsUnmarked);
             }
 
-            // A group's schedule backs up whichever member has the name now, and that one may be empty.
-            string? id = read.Find(one => one.Name == newest).Content?.VolumeId;
-            if (read.Exists(IsOfAnotherVolume) && !await series.HasReplacedItsOriginalAsync(newest))
-            {
-                access.Caller.Warn(
-                    $"the rules leave {read.RemoveAll(IsOfAnotherVolume)} backups of a former volume {newest.Volume} "
-                        + "alone; 'storage volume backup rm' removes them"
-                );
-            }
-
             await RemoveExpiredAsync(read, rules);
-
-            bool IsUnmarked((BackupName, VolumeBackup? Content) one) => one.Content!.ByOperator is null;
-            bool IsOfAnotherVolume((BackupName, VolumeBackup? Content) one) => one.Content!.VolumeId != id;
         }
     }
 
     /// <summary>Requires that the caller may remove some backups.</summary>
+    /// <returns>The id of the volume of each one that can be read.</returns>
     /// <exception cref="ServiceException">One is an operator's, and the caller is none.</exception>
-    public async Task RequireOwnAsync(IEnumerable<BackupName> backups)
+    public async Task<Dictionary<BackupName, string>> RequireOwnAsync(IEnumerable<BackupName> backups)
     {
-        foreach (
-            (BackupName name, VolumeBackup? content) in await ReadAsync(
-                access.Rights.IsOperator ? [] : backups,
-                static (_, _) => { }
-            )
-        )
+        List<(BackupName Name, VolumeBackup? Content)> read = await ReadAsync(backups, static (_, _) => { });
+        foreach ((BackupName name, VolumeBackup? content) in access.Rights.IsOperator ? [] : read)
         {
             if (content is null || BackupAccess.IsOperators(content))
             {
@@ -109,6 +103,8 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
                 );
             }
         }
+
+        return read.Where(one => one.Content is not null).ToDictionary(one => one.Name, one => one.Content!.VolumeId);
     }
 
     /// <summary>Frees space. That reads the index of the whole bucket, so only operators can have it done early.
@@ -154,19 +150,47 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
         }
     }
 
+    private static bool IsUnmarked((BackupName, VolumeBackup? Content) backup) =>
+        backup.Content is { ByOperator: null };
+
+    // The backups have one name, the oldest first. Several volumes may have had that name, and the newest may be empty.
     private async Task<List<string>> RemoveExpiredAsync(
-        IEnumerable<(BackupName Name, VolumeBackup? Content)> backups,
+        IReadOnlyList<(BackupName Name, VolumeBackup? Content)> backups,
         Retention rules
     )
     {
         var removed = new List<string>();
-        foreach (
-            BackupName expired in await _expired.ExpireAsync([.. backups.Select(one => one.Name)], rules, cancellation)
-        )
+        if (rules.FindExpired(backups, one => one.Name.Time).Count == 0)
         {
-            access.Caller.Warn($"removed {expired}");
-            access.Caller.Removed(expired.ToString());
-            removed.Add(expired.ToString());
+            return removed;
+        }
+
+        string? newest = backups.LastOrDefault(one => one.Content is not null).Content?.VolumeId;
+        ILookup<string?, BackupName> volumes = backups.ToLookup(
+            one => one.Content?.VolumeId ?? newest,
+            one => one.Name
+        );
+        if (volumes.Count > 1 && history is not null && await history.HasReplacedItsOriginalAsync(backups[^1].Name))
+        {
+            volumes = backups.ToLookup(_ => newest, one => one.Name);
+        }
+
+        if (volumes.Count > 1)
+        {
+            access.Caller.Warn(
+                $"{volumes.Count} volumes were called {backups[0].Name.Volume}, and the rules keep backups of each; "
+                    + "'storage volume backup rm' removes those of a former one"
+            );
+        }
+
+        foreach (IGrouping<string?, BackupName> ofOne in volumes)
+        {
+            foreach (BackupName expired in await _expired.ExpireAsync([.. ofOne], rules, cancellation))
+            {
+                access.Caller.Warn($"removed {expired}");
+                access.Caller.Removed(expired.ToString());
+                removed.Add(expired.ToString());
+            }
         }
 
         return removed;

@@ -30,8 +30,11 @@ internal sealed class BackupRun(
     /// <summary>As <see cref="SnapshotBackup.ResumedJobBegan"/>.</summary>
     public DateTimeOffset? ResumedJobBegan { get; init; }
 
-    /// <summary>The series that its backups join; null for none.</summary>
-    public BackupSeries? Series { get; init; }
+    /// <summary>See <see cref="VolumeBackup.Series"/>.</summary>
+    public string? Series { get; init; }
+
+    /// <summary>For the retention rules; null if there are none.</summary>
+    public BackupHistory? History { get; init; }
 
     /// <summary>Told of each backup when it stands.</summary>
     public Action<Contracts.Backup>? Made { get; init; }
@@ -83,7 +86,7 @@ internal sealed class BackupRun(
         Retention rules = BackupMessages.RulesOf(request.Keep);
         if (!rules.KeepsAll && (_failed.Count == 0 || !isGroup))
         {
-            var pruning = new BackupPruning(repository, access, cancellation);
+            var pruning = new BackupPruning(repository, access, History, cancellation);
             await (
                 Series is null
                     ? pruning.ExpireAsync(_made.Select(backup => backup.Volume), rules)
@@ -106,7 +109,7 @@ internal sealed class BackupRun(
         var single = new SnapshotBackup(store, loop, access, repository, cancellation)
         {
             ResumedJobBegan = ResumedJobBegan,
-            Series = Series?.Name,
+            Series = Series,
         };
         int? lastUnanswered = null;
         foreach ((int done, (VolumeName name, string? id)) in wanted.Index())

@@ -165,8 +165,8 @@ public sealed class BackupService
                 }
             }
 
-            var pruning = new BackupPruning(repository, access, cancellation);
-            await pruning.RequireOwnAsync(backups.Distinct());
+            var pruning = new BackupPruning(repository, access, null, cancellation);
+            Dictionary<BackupName, string> volumeIds = await pruning.RequireOwnAsync(backups.Distinct());
             var reply = new RemoveBackupsReply();
             foreach (BackupName backup in backups.Distinct())
             {
@@ -177,7 +177,7 @@ public sealed class BackupService
 
             if (loop is not null)
             {
-                await new LastBackups(_store!, loop, repository, access).ForgetAsync(backups, cancellation);
+                await new LastBackups(_store!, loop, repository, access).ForgetAsync(backups, volumeIds, cancellation);
             }
 
             await pruning.CollectAsync(evenIfNotDue: true);
@@ -196,6 +196,7 @@ public sealed class BackupService
         BackupAccess access = await _find(request.Target, caller, cancellation);
         access.RequireWritable();
         Retention rules = BackupMessages.RulesOf(request.Keep);
+        BackupHistory? history = _store is null ? null : new BackupHistory(_store, cancellation);
         return await _limits.RunLongCallAsync(caller, () =>
             access.WithRepositoryAsync(RetryPolicy.Brief, PruneAsync, cancellation)
         );
@@ -203,7 +204,7 @@ public sealed class BackupService
         async Task<RemoveBackupsReply> PruneAsync(Repository repository)
         {
             List<BackupName> all = await ListAllAsync(repository, access, Access.All, cancellation);
-            var pruning = new BackupPruning(repository, access, cancellation);
+            var pruning = new BackupPruning(repository, access, history, cancellation);
             List<string> removed = await pruning.ExpireAsync(all.Select(backup => backup.Volume), rules);
             await pruning.CollectAsync(evenIfNotDue: true);
             return new RemoveBackupsReply { Removed = { removed } };

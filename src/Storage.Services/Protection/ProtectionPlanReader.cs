@@ -1,6 +1,5 @@
 using Storage.Block;
 using Storage.Cluster;
-using Storage.Contracts;
 using Storage.Mirror;
 using Storage.Volumes;
 
@@ -32,20 +31,19 @@ internal sealed class ProtectionPlanReader(PoolRound round, CancellationToken ca
                 )
             )
         );
-        Func<string, string?> defectOfTarget = pools.Any(pool =>
+        (List<BackupTargetTable.Entry> targets, IReadOnlyList<string> unread) = pools.Any(pool =>
             pool.Schedules.Any(one => one.Record.Schedule.HasTarget)
         )
-            ? await ReadTargetsAsync()
-            : static _ => null;
+            ? await new BackupTargetTable(Store).ListAsync(cancellation)
+            : ([], []);
+        var defects = new ScheduleDefects(Store.Client.Map!, targets, hasAllTargets: unread.Count == 0);
         var schedules = new List<PlannedSchedule>();
         var covers = new List<Cover>();
         foreach (Records pool in pools)
         {
             // Without their schedules, a pool's covers would all look like lapses.
             if (
-                await round.TryAsync<List<PlannedSchedule>>(pool.Pool, async () =>
-                    await PlanAsync(pool, defectOfTarget)
-                ) is
+                await round.TryAsync<List<PlannedSchedule>>(pool.Pool, async () => await PlanAsync(pool, defects)) is
                 { } planned
             )
             {
@@ -57,15 +55,10 @@ internal sealed class ProtectionPlanReader(PoolRound round, CancellationToken ca
         return new ProtectionPlan(map, schedules, covers, await ReadMirrorsAsync(map));
     }
 
-    private async Task<List<PlannedSchedule>> PlanAsync(Records pool, Func<string, string?> defectOfTarget) =>
+    private async Task<List<PlannedSchedule>> PlanAsync(Records pool, ScheduleDefects defects) =>
         await VolumeListing.EachAsync(pool.Schedules.Where(stored => !stored.IsDamaged), async stored =>
         {
-            Schedule schedule = stored.Record.Schedule;
-            string? defect =
-                schedule.Submitter.Length > 0 && !Store.Client.Map!.Security.Entities.ContainsKey(schedule.Submitter)
-                    ? $"its creator {schedule.Submitter} was withdrawn"
-                : schedule.HasTarget ? defectOfTarget(schedule.Target)
-                : null;
+            string? defect = defects.Find(pool.Pool, stored.Record);
             if (stored.Record.Volume is { } volume)
             {
                 return new PlannedSchedule(pool.Pool, stored, [new VolumePlace(volume.PoolId, volume.Id)], defect);
@@ -86,29 +79,6 @@ internal sealed class ProtectionPlanReader(PoolRound round, CancellationToken ca
                 return new PlannedSchedule(pool.Pool, stored, [], e.Message);
             }
         });
-
-    private async Task<Func<string, string?>> ReadTargetsAsync()
-    {
-        (List<BackupTargetTable.Entry> targets, IReadOnlyList<string> unread) = await new BackupTargetTable(
-            Store
-        ).ListAsync(cancellation);
-        Dictionary<string, string?> defects = targets.ToDictionary(target => target.Name, DefectOf);
-        return name => defects.GetValueOrDefault(name, unread.Count > 0 ? null : $"backup target {name} is gone");
-
-        static string? DefectOf(BackupTargetTable.Entry target)
-        {
-            try
-            {
-                return BackupTargetRecord.Decode(target.Name, target.Value).IsReadOnly
-                    ? $"backup target {target.Name} is read-only"
-                    : null;
-            }
-            catch (Wire.MalformedDataException)
-            {
-                return $"backup target {target.Name} is damaged";
-            }
-        }
-    }
 
     private async Task<List<MirrorRecord>?> ReadMirrorsAsync(ClusterMap map) =>
         MirrorSite.PoolIn(map) is { } pool

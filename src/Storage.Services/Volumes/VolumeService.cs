@@ -172,6 +172,7 @@ public sealed class VolumeService(ServiceContext context)
             {
                 await FormerNames.NoteAsync(Store, info.Place, from, cancellation);
                 await Store.Renamer.RenameFoundAsync(info, to, cancellation);
+                await LastBackups.WarnOfFormerNameAsync(Store, info, from, caller, cancellation);
                 await context.Dependents.SettleAsync(
                     PlannedChange.Of(ChangeKind.RenameVolume, info with { Name = to }),
                     caller,

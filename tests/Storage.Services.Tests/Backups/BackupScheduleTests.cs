@@ -108,7 +108,7 @@ public sealed class BackupScheduleTests : IDisposable
             await BackUpNewGroupAsync();
             string newest = await BackUpNewGroupAsync();
             Assert.Equal([former, newest], await ListAsync());
-            Assert.Contains(warnings, warning => warning.Contains("1 backups of a former volume"));
+            Assert.Contains(warnings, warning => warning.Contains("2 volumes were called pool/disk"));
             await _backups.RestoreAsync(former, "pool/back");
             await _world.ExpectAsync("back", 1);
 

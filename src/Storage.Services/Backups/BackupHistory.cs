@@ -4,16 +4,13 @@ using Storage.Volumes;
 
 namespace Storage.Services;
 
-/// <summary>The series of a backup job, and what only the cluster can tell of it. It is created on the client's loop,
-/// and used on any thread.</summary>
-/// <param name="name">See <see cref="VolumeBackup.Series"/>.</param>
+/// <summary>Tells retention rules what only the cluster knows of backups. It is created on the client's loop, and
+/// used on any thread.</summary>
 /// <param name="store">The volumes, with the rights of the process.</param>
 /// <param name="cancellation">Gives up.</param>
-internal sealed class BackupSeries(string name, VolumeStore store, CancellationToken cancellation)
+internal sealed class BackupHistory(VolumeStore store, CancellationToken cancellation)
 {
     private readonly LoopCalls _loop = new();
-
-    public string Name => name;
 
     /// <summary>Whether the volume of a backup was restored from an earlier backup of its name.</summary>
     public Task<bool> HasReplacedItsOriginalAsync(BackupName backup) =>
@@ -22,9 +19,9 @@ internal sealed class BackupSeries(string name, VolumeStore store, CancellationT
             && await BackupSource.HasReplacedItsOriginalAsync(store, volume, cancellation)
         );
 
-    /// <summary>Whether it is the series of a tenant's schedule beside the volume of a backup. The name alone proves
+    /// <summary>Whether a series is that of a tenant's schedule beside the volume of a backup. Its name alone proves
     /// nothing, since any request may bring any.</summary>
-    public Task<bool> IsOfTenantsScheduleAsync(BackupName backup) =>
+    public Task<bool> IsOfTenantsScheduleAsync(BackupName backup, string series) =>
         _loop.RunAsync(async () =>
         {
             var volume = VolumeName.Parse(backup.Volume);
@@ -36,7 +33,7 @@ internal sealed class BackupSeries(string name, VolumeStore store, CancellationT
                 cancellation
             );
             return schedules.Exists(one =>
-                ScheduledBackups.SeriesPrefix + one.Record.Tag == name && !one.IsOperators(store.Client.Map!)
+                ScheduledBackups.SeriesPrefix + one.Record.Tag == series && !one.IsOperators(store.Client.Map!)
             );
         });
 }
