@@ -71,6 +71,11 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
                 var caller = new Caller(who)
                 {
                     Warn = Keep,
+                    Announce = outage =>
+                    {
+                        outage.Effects.ToList().ForEach(Keep);
+                        return Task.CompletedTask;
+                    },
                     Removed = name => recorder.RecordRemoval(who, request, name),
                 };
                 await RunOnLoopAsync(cancellation => work(caller, cancellation), call.CancellationToken);

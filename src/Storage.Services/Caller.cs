@@ -17,7 +17,7 @@ public sealed record Caller(Principal Principal)
     public Action<string> Removed { get; init; } = static _ => { };
 
     /// <summary>Is told before an operation stops clients, and calls the operation off by throwing. Null if nobody
-    /// would read it, as in the API; nobody is looked for then.</summary>
+    /// would read it, as in a schedule; nobody is looked for then.</summary>
     public Func<Outage, Task>? Announce { get; init; }
 
     /// <summary>Takes the share of long work that is done, from 0 to 1; called on any thread.</summary>

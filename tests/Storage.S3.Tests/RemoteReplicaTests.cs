@@ -322,6 +322,26 @@ public sealed class RemoteReplicaTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task AStoresNamesakeGetsNothingUntilARuleHasTakenIt()
+    {
+        List<string> named = [];
+        await new S3Admin(_world.Cluster, _world.Options, TimeProvider.System).RemoveRemoteAsync(
+            "other",
+            default,
+            buckets => Task.FromResult(named = buckets)
+        );
+        Assert.Equal([Source], named);
+        await AddStoreAsync("other", isForFirstUser: true);
+        await _here.WriteAsync(Source, "k");
+        await ReplicateAsync();
+        Assert.Empty(await _there.VersionsAsync(Target));
+
+        await _here.SetReplicationAsync(Source, ("", "other:" + Target));
+        await ReplicateAsync();
+        Assert.Single(await _there.VersionsAsync(Target));
+    }
+
+    [Fact]
     public async Task ASecondNameOfAStoreDoesNotLeadToAnotherUsersCopies()
     {
         using AmazonS3Client second = await SecondUserAsync();

@@ -208,6 +208,12 @@ public sealed class BucketServiceTests
         );
         await CalledOffAsync("all requests of alice", Users.RemoveAsync(new() { User = "alice" }, cautious, default));
         await CalledOffAsync("denies", SetPolicyAsync(Policy.Replace("Allow", "Deny", StringComparison.Ordinal)));
+        await SetPolicyAsync(Policy);
+        await CalledOffAsync("no longer allows", SetPolicyAsync(Policy + " "));
+        await CalledOffAsync(
+            "only this policy",
+            Users.RemovePolicyAsync(new() { User = "alice", Name = "p" }, cautious, default)
+        );
         Assert.Equal(alice.Keys, (await Users.GetAsync(new() { User = "alice" }, s_self, default)).Keys);
         S3PolicyPage kept = await Users.ListPoliciesAsync(new() { User = "alice" }, s_self, default);
         Assert.Equal(Policy, Assert.Single(kept.Policies).Document);

@@ -40,6 +40,7 @@ public sealed class OutageTests
             new ConfigSetRequest { Key = "s3_storage_classes" },
             "store objects in the class COLD"
         ),
+        ["short day"] = ("ConfigSet", Setting("s3_lifecycle_day", "1"), "would delete objects after 30 seconds"),
         ["backfills"] = ("ConfigSet", Setting("osd_max_backfills", "4"), ""),
         ["no trash"] = ("ConfigSet", Setting("mon_pool_trash_time", "0"), "the removed pool old would be purged"),
         ["trash's rule"] = ("CrushEdit", new CrushEditRequest { RemoveRule = "old" }, "old would be purged"),
@@ -141,6 +142,16 @@ public sealed class OutageTests
         };
         string member = $"{_cluster.Map.Locate(new PgId(1, 0)).Primary}";
         AssertWarning("not recovered yet", await StopAsync(member));
+    }
+
+    [Fact]
+    public async Task SoIsAPoolThatS3Loses()
+    {
+        _cluster.Run("PoolSet", Set("application", "object"));
+        AssertWarning(
+            "no longer store objects in pool vms",
+            await Check().OfRequestAsync("PoolSet", Set("application", "block"), default)
+        );
     }
 
     [Fact]

@@ -55,10 +55,59 @@ public sealed class ServiceOutageTests
             await RefusedAsync(Open, () =>
                 services.Attachments.DetachAsync(new() { Volume = Disk, Force = true }, Cautious, default)
             );
+            await RefusedAsync(Open, () => services.Openers.ReconnectAsync(new() { Volume = Disk }, Cautious, default));
+            await RefusedAsync(Open, () =>
+                services.Jobs.StartAsync(
+                    services.Move,
+                    new() { Volume = Disk, Target = "fast/disk" },
+                    Cautious,
+                    default
+                )
+            );
+
+            var again = new Contracts.AddTargetRequest
+            {
+                Volume = Disk,
+                Protocol = "iscsi",
+                Hosts = { Host },
+            };
+            await services.Targets.AddAsync(again, Cautious, default);
+            again.Authenticate = true;
+            await RefusedAsync($"the new secret: {Host}", () => services.Targets.AddAsync(again, Cautious, default));
 
             ClusterMap map = _world.Store.Client.Map!;
             Assert.Equal(Open, await OpenVolumes.NameAsync(_world.Store, map.VisiblePools, _ => true, default));
             Assert.Null(await OpenVolumes.NameAsync(_world.Store, [map.FindPool("fast")!], _ => true, default));
+            gateway.Stop();
+        });
+
+    [Theory]
+    [InlineData("node1", "node1.example.com")]
+    [InlineData("node1", "NODE1.")]
+    [InlineData("node1.example.com", "node1")]
+    public void AFenceIsAnnouncedUnderEachNameOfTheNode(string own, string typed) =>
+        _world.Run(async () =>
+        {
+            ClusterServices services = _world.NewServices();
+            await _world.CreateAsync("disk", 1);
+            await services.Attachments.AttachAsync(
+                new() { Volume = Disk, Node = "node1.example.com" },
+                Caller.Self,
+                default
+            );
+            var gateway = new GatewayCore(_world.NewStore(), new GatewayOptions("g"));
+            using VolumeSession guest = await gateway.OpenAsync(Disk, new Initiator("10.0.0.1:1", [own]), default);
+            await Task.Delay(TimeSpan.FromSeconds(1), _world.Store.Time);
+            await RefusedAsync("guests would get errors", () => services.Attachments.DetachAsync(
+                    new()
+                    {
+                        Volume = Disk,
+                        Node = typed,
+                        Force = true,
+                    },
+                    Cautious,
+                    default
+                ));
             gateway.Stop();
         });
 

@@ -41,6 +41,16 @@ internal sealed class RemoteReplicas(RemoteStores stores, ObjectData data, Clust
             throw new S3Exception(S3Error.ServiceUnavailable, $"There is no store '{place.Remote}' any more.");
         }
 
+        // A rule takes such a store for its user, so this rule was meant for a former store of the name.
+        if (store.IsForFirstUser)
+        {
+            throw new S3Exception(
+                S3Error.ServiceUnavailable,
+                $"The store '{place.Remote}' was added anew: put the rule again, or have the operator add the store "
+                    + "with --user."
+            );
+        }
+
         if (store.User is null)
         {
             // A rule that release 1.3 took has not reserved its bucket yet.

@@ -148,6 +148,24 @@ internal sealed class RemoteStores(Pool pool)
         }
     }
 
+    /// <summary>Names the buckets whose rules replicate to a store.</summary>
+    internal async ValueTask<List<string>> ListSourcesAsync(string store, CancellationToken cancellation)
+    {
+        var sources = new List<string>();
+        await foreach (string name in new WorkLists(pool).ListAsync(WorkLists.Replication, cancellation))
+        {
+            if (
+                await FindBucketAsync(name, cancellation) is { } bucket
+                && ReplicationRule.Of(bucket.Settings).Any(rule => rule.Destination.Remote == store)
+            )
+            {
+                sources.Add(name);
+            }
+        }
+
+        return sources;
+    }
+
     /// <summary>The user who replicates to a bucket of a store that is open to all.</summary>
     /// <param name="place">The store and its bucket.</param>
     /// <param name="first">Who becomes that user if there is none yet; or null.</param>

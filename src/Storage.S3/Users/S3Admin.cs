@@ -197,7 +197,8 @@ public sealed class S3Admin
     /// <param name="name">The policy's name, of up to 128 characters.</param>
     /// <param name="policy">The policy, or null to remove it.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <param name="beforeDenial">Awaited if the policy has a Deny; it calls the change off by throwing.</param>
+    /// <param name="beforeLoss">Awaited if the policy has a Deny, or if one of other text goes. It calls the change off
+    /// by throwing.</param>
     /// <returns>When it is done; gateways obey after 10 seconds.</returns>
     /// <exception cref="S3AdminException">There is no such user, or the policy is refused.</exception>
     public async ValueTask SetPolicyAsync(
@@ -205,7 +206,7 @@ public sealed class S3Admin
         string name,
         string? policy,
         CancellationToken cancellation,
-        Func<Task>? beforeDenial = null
+        Func<Task>? beforeLoss = null
     )
     {
         await ExpectAsync(user, cancellation);
@@ -219,9 +220,16 @@ public sealed class S3Admin
 
         try
         {
-            if (policy is not null && PolicyDocument.ParseNew(policy, PolicyKind.Identity).HasDenial)
+            bool denies = policy is not null && PolicyDocument.ParseNew(policy, PolicyKind.Identity).HasDenial;
+            if (
+                beforeLoss is not null
+                && (
+                    denies
+                    || (await ListPoliciesAsync(user, cancellation)).Any(old => old.Key == name && old.Value != policy)
+                )
+            )
             {
-                await (beforeDenial?.Invoke() ?? Task.CompletedTask);
+                await beforeLoss();
             }
 
             await _identities.FindGrantsAsync(user, cancellation);
@@ -341,13 +349,24 @@ public sealed class S3Admin
     /// <summary>Takes such a store away; what was not copied yet waits until there is one of that name again.</summary>
     /// <param name="name">Its name.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="beforeLoss">Awaited with the buckets that replicate to it, if there are any. It calls the removal
+    /// off by throwing.</param>
     /// <returns>When it is done.</returns>
     /// <exception cref="S3AdminException">There is none.</exception>
-    public async ValueTask RemoveRemoteAsync(string name, CancellationToken cancellation)
+    public async ValueTask RemoveRemoteAsync(
+        string name,
+        CancellationToken cancellation,
+        Func<List<string>, Task>? beforeLoss = null
+    )
     {
         if (await _remotes.FindAsync(name, cancellation) is null)
         {
             throw new S3AdminException(S3AdminProblem.NotFound, $"there is no store '{name}'");
+        }
+
+        if (beforeLoss is not null && await _remotes.ListSourcesAsync(name, cancellation) is [_, ..] buckets)
+        {
+            await beforeLoss(buckets);
         }
 
         await _remotes.RemoveAsync(name, cancellation);

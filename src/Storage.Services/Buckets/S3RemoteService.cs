@@ -57,7 +57,8 @@ public sealed class S3RemoteService
             cancellation
         );
 
-    /// <summary>Removes a store. What was not copied yet waits until there is a store of that name again.</summary>
+    /// <summary>Removes a store. What was not copied yet waits until the buckets' user has a store of that name
+    /// again.</summary>
     public Task<Empty> RemoveAsync(RemoveS3RemoteRequest request, Caller caller, CancellationToken cancellation) =>
         _s3.RunAsync(
             caller,
@@ -65,7 +66,14 @@ public sealed class S3RemoteService
             {
                 string name = S3Fields.Name(request.Name, "a store's name");
                 await S3Context.RemoveAsync(request.MustExist, () =>
-                    _s3.Admin.RemoveRemoteAsync(name, cancellation).AsTask()
+                    _s3
+                        .Admin.RemoveRemoteAsync(name, cancellation, buckets =>
+                            caller.BeforeAsync(
+                                $"these buckets would not be replicated until 'storage s3 remote add {name} --user' gives the store "
+                                    + $"back to their user: {OpenVolumes.Join(buckets)}"
+                            )
+                        )
+                        .AsTask()
                 );
                 return new Empty();
             },

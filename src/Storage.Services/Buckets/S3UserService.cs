@@ -159,7 +159,9 @@ public sealed class S3UserService
                 string document = S3Fields.Text(request.Document, "a policy", 1 << 20);
                 string user = S3Fields.User(request.User);
                 await _s3.Admin.SetPolicyAsync(user, request.Name, document, cancellation, () =>
-                    caller.BeforeAsync($"the requests of {user} that this policy denies would fail")
+                    caller.BeforeAsync(
+                        $"the requests of {user} that this policy denies, or no longer allows, would fail"
+                    )
                 );
                 return new Empty();
             },
@@ -203,7 +205,11 @@ public sealed class S3UserService
             {
                 string user = S3Fields.User(request.User);
                 await S3Context.RemoveAsync(request.MustExist, () =>
-                    _s3.Admin.SetPolicyAsync(user, request.Name, null, cancellation).AsTask()
+                    _s3
+                        .Admin.SetPolicyAsync(user, request.Name, null, cancellation, () =>
+                            caller.BeforeAsync($"the requests of {user} that only this policy allows would fail")
+                        )
+                        .AsTask()
                 );
                 return new Empty();
             },

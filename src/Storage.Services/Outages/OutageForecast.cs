@@ -61,7 +61,7 @@ internal sealed class OutageForecast
 
     /// <summary>One sentence for each way in which all clients of something would be stopped.</summary>
     public IEnumerable<string> Describe() =>
-        DescribeCluster().Concat(DescribeGroups()).Concat(DescribeSpace()).Concat(DescribeTrash());
+        DescribeCluster().Concat(DescribeGroups()).Concat(DescribeSpace()).Concat(DescribeLosses());
 
     private IEnumerable<string> DescribeCluster()
     {
@@ -89,6 +89,15 @@ internal sealed class OutageForecast
         foreach (string name in ClassesOf(Before).Except(ClassesOf(After)))
         {
             yield return $"S3 clients could no longer store objects in the class {name}";
+        }
+
+        foreach (PoolInfo pool in Before.VisiblePools.Where(pool => pool.Application == ProtectedPools.S3Application))
+        {
+            if (After.FindPool(pool.Id) is { } now && !ProtectedPools.IsOfS3(now))
+            {
+                yield return $"S3 clients could no longer store objects in pool {pool.Name}, and tenants with rights "
+                    + "to it could read those that are there";
+            }
         }
 
         static IEnumerable<string> ClassesOf(ClusterMap map) =>
@@ -154,8 +163,14 @@ internal sealed class OutageForecast
     }
 
     // No client stops, but a change that seems harmless would destroy data.
-    private IEnumerable<string> DescribeTrash()
+    private IEnumerable<string> DescribeLosses()
     {
+        TimeSpan day = KnownSettings.LifecycleDay.In(After);
+        if (day < KnownSettings.LifecycleDay.In(Before))
+        {
+            yield return $"in all buckets, a lifecycle rule of 30 days would delete objects after {Durations.Words(day * 30)}";
+        }
+
         TimeSpan time = KnownSettings.PoolTrashTime.In(After);
         foreach (PoolInfo pool in Before.TrashedPools)
         {

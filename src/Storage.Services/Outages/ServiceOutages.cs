@@ -47,15 +47,56 @@ internal static class ServiceOutages
         caller.AnnounceAsync(
             store.Time,
             async patience =>
-                Tell(
+            {
+                VolumeInfo info = await store.GetAsync(volume, patience);
+                return Tell(
                     "guests would get errors from now on",
-                    OpenVolumes.Name(await store.GetAsync(volume, patience), opener =>
-                        node is null
-                        || opener.Initiators.Any(names =>
-                            names.Count == 0 || names.Contains(node, StringComparer.OrdinalIgnoreCase)
-                        )
-                    )
+                    OpenVolumes.Name(info, opener => node is null || opener.Initiators.Any(IsOfNode))
+                );
+
+                // The node may be attached under a longer name than the one that was typed.
+                bool IsOfNode(IReadOnlyList<string> names) =>
+                    names.Count == 0
+                    || NodeNames.IsOf(node, names)
+                    || info.Attachments.Active.Any(one => one.Matches([node]) && one.Matches(names));
+            },
+            cancellation
+        );
+
+    /// <summary>Before gateways end the connections of a volume's clients.</summary>
+    public static Task BeforeReconnectAsync(
+        this Caller caller,
+        VolumeStore store,
+        VolumeName volume,
+        CancellationToken cancellation
+    ) =>
+        caller.AnnounceAsync(
+            store.Time,
+            async patience =>
+                Tell(
+                    "connections would be cut, so guests without a reconnect delay would pause or lose the disk",
+                    OpenVolumes.Name(await store.GetAsync(volume, patience), static _ => true)
                 ),
+            cancellation
+        );
+
+    /// <summary>Before hosts that a target knows get other secrets or keys.</summary>
+    public static Task BeforeNewSecretsAsync(
+        this Caller caller,
+        VolumeStore store,
+        VolumeInfo volume,
+        TargetAddition addition,
+        CancellationToken cancellation
+    ) =>
+        caller.AnnounceAsync(
+            store.Time,
+            async patience =>
+                await store.Targets.ReadAsync(volume, patience) is { Record: var record }
+                    ? Tell(
+                        "these hosts could not log in again until they have the new secret",
+                        OpenVolumes.Join([.. addition.FindChangedHosts(record)])
+                    )
+                    : null,
             cancellation
         );
 

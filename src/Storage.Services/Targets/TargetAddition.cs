@@ -97,6 +97,14 @@ internal sealed class TargetAddition
         };
     }
 
+    /// <summary>The hosts of a target whose present secrets or keys would no longer do. Those that the caller may not
+    /// change are left out, since <see cref="ApplyTo"/> refuses them.</summary>
+    public IEnumerable<string> FindChangedHosts(TargetRecord before) =>
+        from known in before.Hosts
+        where Hosts.Contains(known.Name) && (_addedBy is null || known.WasAddedBy(_addedBy))
+        where Allow(known.Name, known) with { AddedBy = known.AddedBy, AdderCreated = known.AdderCreated } != known
+        select known.Name;
+
     private static void Require(bool condition, string refusal)
     {
         if (!condition)

@@ -16,6 +16,7 @@ public sealed class TargetService(ServiceContext context)
     {
         VolumeInfo volume = await FindAsync(context, caller, request.Volume, Access.All, cancellation);
         var addition = new TargetAddition(request, TenantOf(caller));
+        await caller.BeforeNewSecretsAsync(context.Store, volume, addition, cancellation);
         (_, TargetRecord? record) = await context.Store.Targets.ChangeAsync(
             volume,
             before => addition.ApplyTo(volume, before),

@@ -55,6 +55,7 @@ public sealed class OpenerService(ServiceContext context)
     )
     {
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
+        await caller.BeforeReconnectAsync(context.Store, name, cancellation);
         IReadOnlyList<VolumeOpener> asked = await context.Store.Openers.ReconnectAsync(name, cancellation);
         return new OpenerList { Openers = { asked.Select(VolumeMessages.Describe) } };
     }

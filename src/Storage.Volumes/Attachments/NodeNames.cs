@@ -59,7 +59,7 @@ public static class NodeNames
         HostOf(full) is { IsEmpty: false } own && AreEqual(own, host);
 
     /// <summary>Whether a name is that of a client. A client that knows a domain of its own has no other.</summary>
-    internal static bool IsOf(string name, IReadOnlyList<string> client)
+    public static bool IsOf(string name, IReadOnlyList<string> client)
     {
         (bool hasHost, bool hasOtherDomain) = (false, false);
         ReadOnlySpan<char> host = HostOf(name);

@@ -673,6 +673,17 @@ internal sealed class DependencyScenes(DependencyWorld world, ChangeKind change)
         var photos = new OwnedBucket("photos", "alice") { Pool = "pool" };
         await Task.Run(() => buckets.CreateAsync(photos, default));
         await RefusedAsync("photos");
+        foreach (string application in (string[])["block", "object"])
+        {
+            world.Monitor.EditPool(world.Monitor.Map.FindPool("pool")!.Id, pool =>
+                pool with
+                {
+                    Application = application,
+                }
+            );
+            await world.ShowMapAsync();
+            await RefusedAsync("photos");
+        }
 
         // What was written stays in the pool when the bucket gets another one.
         await Task.Run(() => buckets.PutAsync(photos, "large", new MemoryStream(new byte[1 << 20]), 1 << 20, default));

@@ -24,13 +24,15 @@ internal static class BucketFinder
         }
 
         var s3 = new S3Context(inquiry.Context);
-        if ((!isOfClass && !ProtectedPools.IsOfS3(pool)) || inquiry.Map.FindPool(s3.Options.IndexPool) is not { } index)
+        if (inquiry.Map.FindPool(s3.Options.IndexPool) is not { } index)
         {
             return;
         }
 
+        // Any pool may have got another application since a bucket chose it.
+        bool isOfS3 = isOfClass || ProtectedPools.IsOfS3(pool);
         List<OwnedBucket> buckets = [];
-        await inquiry.TryAsync(index, async () => buckets = await ListAsync(inquiry, s3, index));
+        await inquiry.TryAsync(index, async () => buckets = await ListAsync(inquiry, s3, index), matters: isOfS3);
         bool IsHome(OwnedBucket bucket) => pool.Id == index.Id || (bucket.Pool ?? s3.Buckets.DefaultPool) == pool.Name;
         foreach (OwnedBucket bucket in buckets.Where(IsHome))
         {
@@ -41,7 +43,7 @@ internal static class BucketFinder
         }
 
         // Objects stay where they are when their bucket gets another pool, and any bucket may use a storage class.
-        if (buckets.Count > 0 && !buckets.Exists(IsHome))
+        if (isOfS3 && buckets.Count > 0 && !buckets.Exists(IsHome))
         {
             await inquiry.TryAsync(pool, () => FindDataAsync(inquiry, buckets.ToDictionary(bucket => bucket.Id)));
         }

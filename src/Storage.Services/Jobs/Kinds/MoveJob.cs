@@ -46,6 +46,8 @@ public sealed class MoveJob(ServiceContext context) : JobKind<MoveVolumeRequest,
         if (source.MovedTo is null)
         {
             await context.Store.Mover.CheckAsync(source, VolumeName.Parse(request.Target), cancellation);
+            await caller.BeforeReconnectAsync(context.Store, source.Name, cancellation);
+            await LastBackups.WarnOfFormerNameAsync(context.Store, source, source.Name, caller, cancellation);
         }
         else if (
             await new VolumeNames(context.Store).FindAsync(source.MovedTo.PoolId, source.MovedTo.Id, cancellation) is
