@@ -181,12 +181,7 @@ def soaks(seed: int) -> list[Soak]:
             "[CHECK…]",
             "A Linux guest maps volumes by ublk, NVMe/TCP and NBD while their servers are killed, mounts one at "
             "boot, and shuts down under the CSI driver's disks. tests/system/mapped-volumes has the checks.",
-            [
-                Run(8, ["ublk", "nbd", "nvme"], "transports"),
-                Run(9, ["options-ublk", "options-nbd", "fence-ublk", "fence-nbd"], "options"),
-                Run(8, ["boot"], "boot"),
-                Run(12, ["csi"], "csi"),
-            ],
+            [Run(25)],
             [*LINUX_GUEST, disk(7)],
         ),
         Soak(
