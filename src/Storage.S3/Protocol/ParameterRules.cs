@@ -152,7 +152,7 @@ internal static class ParameterRules
         s_defined[scope].Contains(name)
         && (
             operation is null
-            || (scope != S3Scope.Key && !operation.Selectors.Any())
+            || (scope != S3Scope.Key && operation.Selectors.Length == 0)
             || s_subresources.Contains(name)
             || operation.Parameters.Append("versionId").Contains(name, StringComparer.OrdinalIgnoreCase)
         );
