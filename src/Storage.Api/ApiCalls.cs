@@ -14,6 +14,10 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
     /// <summary>The header in which an answer tells of something that did not stop the call.</summary>
     public const string WarningHeader = "storage-warning";
 
+    /// <summary>The header in which an answer names the clients that the call has stopped. Programs show warnings to
+    /// their users, and often mean to stop those clients, so this is none.</summary>
+    public const string OutageHeader = "storage-outage";
+
     private const int MostWarnings = 4;
 
     private readonly CallLimit _limit = new();
@@ -27,12 +31,12 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
         where TRequest : IMessage
     {
         TReply reply = default!;
-        List<string> warnings = await ServeAsync(request, call, async (caller, cancellation) =>
+        List<(string Header, string Text)> warnings = await ServeAsync(request, call, async (caller, cancellation) =>
             reply = await method(options.Services)(request, caller, cancellation)
         );
-        foreach (string warning in warnings)
+        foreach ((string header, string text) in warnings)
         {
-            call.GetHttpContext().Response.Headers.Append(WarningHeader, Uri.EscapeDataString(warning));
+            call.GetHttpContext().Response.Headers.Append(header, Uri.EscapeDataString(text));
         }
 
         return reply;
@@ -55,14 +59,14 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
             }
         });
 
-    private async Task<List<string>> ServeAsync(
+    private async Task<List<(string Header, string Text)>> ServeAsync(
         IMessage request,
         ServerCallContext call,
         Func<Caller, CancellationToken, Task> work
     )
     {
         Principal who = call.GetHttpContext().Features.GetRequiredFeature<Principal>();
-        var warnings = new List<string>();
+        var warnings = new List<(string, string)>();
         long began = Stopwatch.GetTimestamp();
         try
         {
@@ -70,10 +74,10 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
             {
                 var caller = new Caller(who)
                 {
-                    Warn = Keep,
+                    Warn = text => Keep(WarningHeader, text),
                     Announce = outage =>
                     {
-                        outage.Effects.ToList().ForEach(Keep);
+                        outage.Effects.ToList().ForEach(text => Keep(OutageHeader, text));
                         return Task.CompletedTask;
                     },
                     Removed = name => recorder.RecordRemoval(who, request, name),
@@ -101,13 +105,13 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
             return [.. warnings];
         }
 
-        void Keep(string warning)
+        void Keep(string header, string text)
         {
             lock (warnings)
             {
                 if (warnings.Count < MostWarnings)
                 {
-                    warnings.Add(ApiErrors.Shorten(warning, 300));
+                    warnings.Add((header, ApiErrors.Shorten(text, 300)));
                 }
             }
         }

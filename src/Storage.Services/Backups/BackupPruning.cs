@@ -155,7 +155,7 @@ internal sealed class BackupPruning(
 
     // The backups have one name, the oldest first. Several volumes may have had that name, and the newest may be empty.
     private async Task<List<string>> RemoveExpiredAsync(
-        IReadOnlyList<(BackupName Name, VolumeBackup? Content)> backups,
+        List<(BackupName Name, VolumeBackup? Content)> backups,
         Retention rules
     )
     {

@@ -24,6 +24,21 @@ public sealed class ApiServerTests(ApiFixture api) : IClassFixture<ApiFixture>
     }
 
     [Fact]
+    public async Task ACallThatStopsClientsSaysSoInAHeaderOfItsOwn()
+    {
+        var namespaces = new NamespaceApi.NamespaceApiClient(api.Channel);
+        await namespaces.CreateNamespaceAsync(new() { Namespace = "volumes/tight" });
+        await Volumes.CreateVolumeAsync(new() { Volume = "volumes/tight/a", Size = 2 << 20 });
+        using AsyncUnaryCall<Namespace> call = namespaces.SetNamespaceAsync(
+            new() { Namespace = "volumes/tight", MaxSize = 1 << 20 }
+        );
+        Assert.Equal(1 << 20, (await call).MaxSize);
+        Metadata headers = await call.ResponseHeadersAsync;
+        Assert.Contains("above its quota", Uri.UnescapeDataString(headers.GetValue("storage-outage") ?? ""));
+        Assert.Null(headers.GetValue("storage-warning"));
+    }
+
+    [Fact]
     public async Task ARefusalHasTheSameCodeInBothProtocols()
     {
         RpcException refusal = await Assert.ThrowsAsync<RpcException>(async () =>
