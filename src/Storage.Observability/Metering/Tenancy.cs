@@ -1,3 +1,4 @@
+using System.Globalization;
 using Storage.Block;
 using Storage.Client;
 using Storage.S3.Users;
@@ -36,10 +37,12 @@ internal static class Tenancy
 
     /// <summary>Gives the name under which a bill shows each holder of a name.</summary>
     /// <param name="tenant">The name.</param>
-    /// <param name="seen">The tenures in the bill's records, the oldest first; empty text stands for none.</param>
+    /// <param name="seen">The tenures in the bill's records, by their first hours; empty text stands for none.</param>
     /// <param name="present">The tenure of whoever has the name now; null if nobody has it.</param>
     public static Dictionary<string, string> Label(string tenant, IReadOnlyList<string> seen, string? present)
     {
+        seen = [.. seen.OrderBy(RankOf)];
+
         // Records without a tenure are of release 1.4. Their tenant may live on, but then it has no serial number.
         string unmarked = seen.Append(present).FirstOrDefault(one => one is { Length: > 0 } && !one.Contains('.'))
             ?? "";
@@ -51,5 +54,16 @@ internal static class Tenancy
             tenure => tenure,
             tenure => former.IndexOf(Resolve(tenure)) is >= 0 and int place ? $"{tenant} (former {place + 1})" : tenant
         );
+    }
+
+    // Within an hour, records stand in the order of their gateways' names. The ids of pools and the incarnations of
+    // users count upwards, whereas the serial numbers of namespaces are random.
+    private static (long Pool, long Incarnation) RankOf(string tenure)
+    {
+        string[] parts = tenure.Split('.');
+        return !long.TryParse(parts[0], CultureInfo.InvariantCulture, out long pool) ? (-1, 0)
+            : parts is ["0", var digits] && long.TryParse(digits, NumberStyles.HexNumber, null, out long incarnation)
+                ? (0, incarnation)
+            : (pool, 0);
     }
 }

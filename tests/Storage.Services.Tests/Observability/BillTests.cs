@@ -291,6 +291,8 @@ public sealed class BillTests
     [InlineData("2 5", "5", "t (former 1),t")] // a pool that was made again
     [InlineData("2.a 2.b", null, "t (former 1),t")]
     [InlineData("2.a 2.b", "2.c", "t (former 1),t (former 2)")]
+    [InlineData("0.10 0 0.f", null, "t,t (former 1),t (former 2)")] // a restarted gateway's records come first
+    [InlineData("10 9", null, "t,t (former 1)")]
     [InlineData("", "2", "t")]
     [InlineData("", null, "t")]
     public void ANameStaysWithItsLastHolder(string seen, string? present, string labels)
