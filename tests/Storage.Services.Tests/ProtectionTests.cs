@@ -128,6 +128,21 @@ public sealed class ProtectionTests : IDisposable
         });
 
     [Fact]
+    public void AReplacedScheduleNamesTheVolumeThatItLeaves() =>
+        Run(async () =>
+        {
+            List<string> warnings = [];
+            Caller told = Caller.Self with { Warn = warnings.Add };
+            await ScheduleAsync(told);
+            await ScheduleAsync(told);
+            Guid former = (await Store.GetAsync(Name(Disk))).Uuid;
+            await Store.RenameAsync(Name(Disk), Name("fast/shop/old"));
+            await _world.CreateAsync(Disk, 2);
+            await ScheduleAsync(told);
+            Assert.Contains($"no longer protects the volume id:{former}", Assert.Single(warnings));
+        });
+
+    [Fact]
     public void AnOperatorsPausedBackupsAreReportedUntilAnOperatorAcceptsThat() =>
         Run(async () =>
         {

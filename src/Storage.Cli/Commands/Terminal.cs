@@ -85,7 +85,7 @@ internal static class Terminal
         }
     }
 
-    /// <summary>Asks the person at the terminal, and waits for Enter.</summary>
+    /// <summary>Asks the person at the terminal, and waits for Enter. Ctrl-D gives an empty answer.</summary>
     /// <param name="prompt">Goes to standard error.</param>
     /// <param name="echoes">Whether what is typed is shown.</param>
     public static string Ask(string prompt, bool echoes)
@@ -94,6 +94,12 @@ internal static class Terminal
         var text = new StringBuilder();
         while (Console.ReadKey(intercept: true) is { Key: not ConsoleKey.Enter } key)
         {
+            if (key.KeyChar == '\x04')
+            {
+                text.Clear();
+                break;
+            }
+
             if (key.Key == ConsoleKey.Backspace && text.Length > 0)
             {
                 text.Length--;

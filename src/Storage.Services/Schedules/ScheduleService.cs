@@ -96,6 +96,17 @@ public sealed class ScheduleService(ClusterServices services)
             if (await table.TryReplaceAsync(there, wanted, cancellation, endsWork))
             {
                 await covers.RememberAsync(wanted, subject, cancellation);
+                if (
+                    there?.Record is { Volume: not null, IsPaused: false } former
+                    && former.VolumeUuid != record.VolumeUuid
+                )
+                {
+                    caller.Warn(
+                        $"schedule {name} no longer protects the volume id:{former.VolumeUuid}: if that one lives on "
+                            + "under another name, give it a schedule of its own"
+                    );
+                }
+
                 return Describe(wanted, pool);
             }
 
