@@ -66,16 +66,15 @@ public sealed class S3RemoteService
             {
                 string name = S3Fields.Name(request.Name, "a store's name");
                 await S3Context.RemoveAsync(request.MustExist, () =>
-                    _s3
-                        .Admin.RemoveRemoteAsync(name, cancellation, buckets =>
-                            caller.BeforeAsync(
-                                $"these buckets would not be replicated until 'storage s3 remote add {name} --user' gives the store "
-                                    + $"back to their user: {OpenVolumes.Join(buckets)}"
-                            )
-                        )
-                        .AsTask()
+                    _s3.Admin.RemoveRemoteAsync(name, cancellation, AnnounceAsync).AsTask()
                 );
                 return new Empty();
+
+                Task AnnounceAsync(List<string> buckets) =>
+                    caller.BeforeAsync(
+                        $"these buckets would not be replicated until 'storage s3 remote add {name} --user' gives "
+                            + $"the store back to their user: {OpenVolumes.Join(buckets)}"
+                    );
             },
             cancellation
         );

@@ -168,7 +168,8 @@ internal sealed class OutageForecast
         TimeSpan day = KnownSettings.LifecycleDay.In(After);
         if (day < KnownSettings.LifecycleDay.In(Before))
         {
-            yield return $"in all buckets, a lifecycle rule of 30 days would delete objects after {Durations.Words(day * 30)}";
+            yield return "in all buckets, a lifecycle rule of 30 days would delete objects after "
+                + Durations.Words(day * 30);
         }
 
         TimeSpan time = KnownSettings.PoolTrashTime.In(After);
