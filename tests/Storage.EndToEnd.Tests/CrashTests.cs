@@ -133,33 +133,7 @@ public sealed class CrashTests(ClusterFixture cluster)
 
         // The read had the copy replaced; a deep scrub of everything repairs the rest. That a disk needed so many
         // repairs stays in sight until an operator says that its cause is gone.
-        long ordered = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
-        using (await cluster.JsonAsync("osd", "deep-scrub", "all")) { }
-
-        await cluster.WaitAsync("a deep scrub of every PG", async () =>
-        {
-            using JsonDocument place = await cluster.JsonAsync("pg", "ls");
-            return place
-                .RootElement.GetProperty("pgs")
-                .EnumerateArray()
-                .All(pg =>
-                    pg.GetProperty("last_deep_scrub_unix_ms") is { } at
-                    && (
-                        at.ValueKind == JsonValueKind.String
-                            ? long.Parse(at.GetString()!, System.Globalization.CultureInfo.InvariantCulture)
-                            : at.GetInt64()
-                    )
-                        >= ordered - 1000
-                    && !pg.GetProperty("state").GetString()!.Contains("inconsistent", StringComparison.Ordinal)
-                );
-        });
-        await cluster.WaitAsync("nothing but repairs that were cleared", async () =>
-        {
-            (await cluster.StorageAsync("osd", "clear-errors", "0", "1", "2")).Expect();
-            using JsonDocument health = await cluster.JsonAsync("status");
-            return health.RootElement.GetProperty("health").GetString() == "HEALTH_OK";
-        });
-        await cluster.WaitHealthyAsync();
+        await cluster.HealDamageAsync();
         using NbdClient again = await NbdClient.ConnectAsync(cluster.NbdPort, volume);
         Assert.True((await again.ReadAsync(0, data.Length)).AsSpan().SequenceEqual(data));
     }

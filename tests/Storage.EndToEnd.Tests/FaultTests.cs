@@ -148,6 +148,7 @@ public sealed class FaultTests(ClusterFixture cluster) : IAsyncLifetime
 
         // The count of read errors lives with the process, and would stay a warning.
         (await cluster.StorageAsync("fault", "restart", "osd.0")).Expect();
+        await cluster.HealDamageAsync(); // flipped blocks that nobody has read would raise it again
         using JsonDocument report = JsonDocument.Parse(result.Expect().Output);
         Assert.Equal("nothing lost", report.RootElement.GetProperty("verdict").GetString());
         Assert.Equal(4, report.RootElement.GetProperty("faults").GetArrayLength());

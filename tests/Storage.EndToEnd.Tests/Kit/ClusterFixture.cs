@@ -116,6 +116,39 @@ public sealed class ClusterFixture : IAsyncLifetime
         await WaitHealthyAsync();
     }
 
+    /// <summary>Has all damage found and repaired, and the repairs forgotten, so that no later test meets them.
+    /// </summary>
+    public async Task HealDamageAsync()
+    {
+        long ordered = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        using (await JsonAsync("osd", "deep-scrub", "all")) { }
+
+        await WaitAsync("a deep scrub of every PG", async () =>
+        {
+            using JsonDocument place = await JsonAsync("pg", "ls");
+            return place
+                .RootElement.GetProperty("pgs")
+                .EnumerateArray()
+                .All(pg =>
+                    pg.GetProperty("last_deep_scrub_unix_ms") is { } at
+                    && (
+                        at.ValueKind == JsonValueKind.String
+                            ? long.Parse(at.GetString()!, System.Globalization.CultureInfo.InvariantCulture)
+                            : at.GetInt64()
+                    )
+                        >= ordered - 1000
+                    && !pg.GetProperty("state").GetString()!.Contains("inconsistent", StringComparison.Ordinal)
+                );
+        });
+        await WaitAsync("nothing but repairs that were cleared", async () =>
+        {
+            (await StorageAsync("osd", "clear-errors", "0", "1", "2")).Expect();
+            using JsonDocument health = await JsonAsync("status");
+            return health.RootElement.GetProperty("health").GetString() == "HEALTH_OK";
+        });
+        await WaitHealthyAsync();
+    }
+
     /// <summary>Waits until all PGs are active+clean and the health is good.</summary>
     public Task WaitHealthyAsync() => WaitAsync("HEALTH_OK", async () =>
         {
