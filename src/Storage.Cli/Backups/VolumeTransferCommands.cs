@@ -185,7 +185,7 @@ internal static class VolumeTransferCommands
                                 run.Get(name),
                                 to,
                                 run.Get(from),
-                                Amount.ParseBytes(run.Get(start) ?? "0")
+                                Amount.ParseBytes(run.Get(start) ?? "0", ServiceCalls.Warn, isUsuallySmall: true)
                             ),
                             caller,
                             cancellation

@@ -61,7 +61,9 @@ internal static class TargetAddCommand
                     throw new OperatorException("give either --nvme with --host NQN, or --iscsi with --initiator IQN.");
                 }
 
-                long? blockBytes = run.Get(blockSize) is { } typed ? Amount.ParseBytes(typed) : null;
+                long? blockBytes = run.Get(blockSize) is { } typed
+                    ? Amount.ParseBytes(typed, ServiceCalls.Warn, isUsuallySmall: true)
+                    : null;
                 if (blockBytes is not (null or 512 or 4096))
                 {
                     throw new OperatorException("--block-size must be 512 or 4096.");

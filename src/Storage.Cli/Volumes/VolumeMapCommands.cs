@@ -55,7 +55,9 @@ internal static class VolumeMapCommands
                 {
                     Via = run.Get(via) is { } word ? Enum.Parse<MapTransport>(word, ignoreCase: true) : null,
                     IsReadOnly = run.Get(readOnly),
-                    BlockSize = run.Get(blockSize) is { } typed ? int.CreateSaturating(Amount.ParseBytes(typed)) : null,
+                    BlockSize = run.Get(blockSize) is { } typed
+                        ? int.CreateSaturating(Amount.ParseBytes(typed, ServiceCalls.Warn, isUsuallySmall: true))
+                        : null,
                     IsPersistent = run.Get(persist),
                     Passphrase = keyFile is null ? null : PassphraseOptions.Read(keyFile, "").ToByteArray(),
                     KeyFile = keyFile is null or "-" || IsDescriptor(keyFile) ? null : keyFile,
