@@ -269,31 +269,44 @@ public sealed class PoolTrashTests
         Assert.Contains($"The pool with id {parents} is gone for good", RestoreAndTell("clones"));
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void PoolsThatReadFromEachOtherDoNotWaitForEachOther(bool purges)
+    [Fact]
+    public void PoolsThatReadFromEachOtherDoNotWaitForEachOthersPurge()
     {
-        (long a, long b, long c) = (Create("a"), Create("b"), Create("c"));
+        RemoveCircle();
+        var purged = (ChangeReply)
+            _cluster.Core.Admin("PoolTrashPurge", new PoolTrashPurgeRequest { Pool = "a" }).Reply!;
+        Assert.Contains("Clones in the removed pool 'c' have lost their parents", purged.Message);
+        Assert.Contains(
+            "trash purge 2' first",
+            _cluster.Try("PoolTrashPurge", new PoolTrashPurgeRequest { Pool = "c" })
+        );
+    }
+
+    [Fact]
+    public void PoolsThatReadFromEachOtherReturnTogetherAlsoIfANameIsTaken()
+    {
+        RemoveCircle();
+        long namesake = Create("b");
+        Create("restored-2");
+        string answer = RestoreAndTell("a");
+        Assert.Contains("pool 'b' (id 2) is restored as 'restored-3' too", answer);
+        Assert.Contains("pool 'c' (id 3) is restored too", answer);
+        Assert.Empty(Map.TrashedPools);
+        Assert.Equal((namesake, 2), (Map.FindPool("b")!.Id, Map.FindPool("restored-3")!.Id));
+    }
+
+    [Fact]
+    public void APoolWaitsForWhatItsPartnerReadsFrom()
+    {
+        (long a, long b, long parents) = (Create("a"), Create("b"), Create("parents"));
         RemoveReader("a", b);
-        RemoveReader("b", c);
-        RemoveReader("c", a);
-        if (purges)
-        {
-            _cluster.Do("PoolTrashPurge", new PoolTrashPurgeRequest { Pool = "a" });
-            Assert.Contains(
-                "trash purge 2' first",
-                _cluster.Try("PoolTrashPurge", new PoolTrashPurgeRequest { Pool = "c" })
-            );
-        }
-        else
-        {
-            Assert.Contains("run 'storage pool trash restore 2' now", RestoreAndTell("a"));
-            Assert.Contains(
-                "restore 3' first",
-                _cluster.Try("PoolTrashRestore", new PoolTrashRestoreRequest { Pool = "b" })
-            );
-        }
+        RemoveReader("b", a, parents);
+        Remove("parents");
+        Assert.Contains($"restore {parents}' first", Restore("a"));
+        Assert.Equal(3, Map.TrashedPools.Count());
+        RestoreAndTell("parents");
+        RestoreAndTell("a");
+        Assert.Empty(Map.TrashedPools);
     }
 
     [Fact]
@@ -377,14 +390,22 @@ public sealed class PoolTrashTests
                 _cluster.Core.Admin("PoolRemove", new PoolRemoveRequest { Name = name, Confirmed = true }).Reply!
         ).Message;
 
-    private void RemoveReader(string name, long source) =>
+    private void RemoveCircle()
+    {
+        (long a, long b, long c) = (Create("a"), Create("b"), Create("c"));
+        RemoveReader("a", b);
+        RemoveReader("b", c);
+        RemoveReader("c", a);
+    }
+
+    private void RemoveReader(string name, params long[] sources) =>
         _cluster.Do(
             "PoolRemove",
             new PoolRemoveRequest
             {
                 Name = name,
                 Confirmed = true,
-                ReadsFrom = { source },
+                ReadsFrom = { sources },
             }
         );
 

@@ -60,6 +60,11 @@ internal static class PoolTrash
         return reached.Contains(source.Id);
     }
 
+    /// <summary>The other removed pools that read from one which reads from them.</summary>
+    public static IEnumerable<PoolInfo> PartnersOf(MapDraft draft, PoolInfo pool) =>
+        In(draft.Pools)
+            .Where(other => other.Id != pool.Id && ReadsFrom(draft, pool, other) && ReadsFrom(draft, other, pool));
+
     /// <summary>Moves a pool to the trash.</summary>
     public static void Put(MapDraft draft, PoolInfo pool, PoolTies ties)
     {

@@ -68,10 +68,11 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             $"pool '{rival?.Name}' has the records of mirrors now, and only one pool can: remove it first"
         );
 
-        // The other pool would be purged in its time, under clones that are in use again.
-        IReadOnlyList<long> sources = pool.Trash!.ReadsFrom;
-        PoolInfo[] needed = [.. PoolTrash.In(draft.Pools).Where(other => sources.Contains(other.Id))];
-        if (needed.FirstOrDefault(other => !PoolTrash.ReadsFrom(draft, other, pool)) is { } first)
+        // A source that stayed in the trash would be purged in its time, under clones that are in use again.
+        PoolInfo[] partners = [.. PoolTrash.PartnersOf(draft, pool)];
+        long[] returning = [pool.Id, .. partners.Select(partner => partner.Id)];
+        long[] sources = [.. partners.Prepend(pool).SelectMany(one => one.Trash!.ReadsFrom).Except(returning)];
+        if (PoolTrash.In(draft.Pools).FirstOrDefault(other => sources.Contains(other.Id)) is { } first)
         {
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,
@@ -80,24 +81,45 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             );
         }
 
-        PoolTrash.Restore(draft, pool, name);
-        string done = $"pool '{pool.Name}' (id {pool.Id}) is restored{(name == pool.Name ? "" : $" as '{name}'")}";
-        draft.Log(EventLevel.Warn, "admin", done);
-        IEnumerable<string> advice =
-        [
-            $"{done} (epoch {draft.Epoch}).",
-            .. sources
+        List<string> sentences = [$"{BringBack(draft, pool, name)} (epoch {draft.Epoch})."];
+        foreach (PoolInfo partner in partners)
+        {
+            string done = BringBack(draft, partner, FreeName(draft, partner));
+            sentences.Add($"These pools have clones of each other's volumes, so {done} too.");
+        }
+
+        sentences.AddRange(
+            sources
                 .Where(id => draft.FindPool(id) is null)
                 .Select(id =>
                     $"The pool with id {id} is gone for good, so the volumes here that were cloned or moved from it "
                     + "cannot be read: restore those from backups."
-                ),
-            .. needed.Select(other =>
-                $"Some of its volumes read from pool '{other.Name}': run 'storage pool trash restore {other.Id}' now."
-            ),
-            "If backup targets were open to it (--allow), or if the whole pool was mirrored, set that up again.",
-        ];
-        return string.Join(' ', advice);
+                )
+        );
+        sentences.Add(
+            "If backup targets were open to it (--allow), or if the whole pool was mirrored, set that up again."
+        );
+        return string.Join(' ', sentences);
+    }
+
+    private static string BringBack(MapDraft draft, PoolInfo pool, string name)
+    {
+        PoolTrash.Restore(draft, pool, name);
+        string done = $"pool '{pool.Name}' (id {pool.Id}) is restored{(name == pool.Name ? "" : $" as '{name}'")}";
+        draft.Log(EventLevel.Warn, "admin", done);
+        return done;
+    }
+
+    // A request has one new name. To refuse here would leave no way out if the names of two partners are taken.
+    private static string FreeName(MapDraft draft, PoolInfo pool)
+    {
+        string name = pool.Name;
+        for (long number = pool.Id; draft.FindPool(name) is not null; number++)
+        {
+            name = $"restored-{number}";
+        }
+
+        return name;
     }
 
     private static string Purge(MapDraft draft, PoolTrashPurgeRequest request)
@@ -112,8 +134,12 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             );
         }
 
+        IEnumerable<string> orphans = PoolTrash
+            .Needing(draft, pool)
+            .Select(one => $". Clones in the removed pool '{one.Name}' have lost their parents");
+        string loss = string.Concat(orphans);
         PoolTrash.Purge(draft, pool, "admin", "an operator has asked for it");
-        return $"pool '{pool.Name}' (id {pool.Id}) is purged (epoch {draft.Epoch})";
+        return $"pool '{pool.Name}' (id {pool.Id}) is purged (epoch {draft.Epoch}){loss}";
     }
 
     private string? Remove(MapDraft draft, PoolRemoveRequest request)
