@@ -145,10 +145,7 @@ public sealed class FaultTests(ClusterFixture cluster) : IAsyncLifetime
             """
         );
         Tool.Result result = await cluster.StorageAsync("fault", "run", scenario, "--seed", "3", "--json");
-
-        // The count of read errors lives with the process, and would stay a warning.
-        (await cluster.StorageAsync("fault", "restart", "osd.0")).Expect();
-        await cluster.HealDamageAsync(); // flipped blocks that nobody has read would raise it again
+        await cluster.HealDamageAsync();
         using JsonDocument report = JsonDocument.Parse(result.Expect().Output);
         Assert.Equal("nothing lost", report.RootElement.GetProperty("verdict").GetString());
         Assert.Equal(4, report.RootElement.GetProperty("faults").GetArrayLength());

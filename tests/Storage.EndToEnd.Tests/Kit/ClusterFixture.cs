@@ -116,12 +116,15 @@ public sealed class ClusterFixture : IAsyncLifetime
         await WaitHealthyAsync();
     }
 
-    /// <summary>Has all damage found and repaired, and the repairs forgotten, so that no later test meets them.
-    /// </summary>
+    /// <summary>Has all damage found and repaired, and the repairs forgotten, so that no later test meets them. No OSD
+    /// may be starting: a PG forgets an ordered scrub when its primary changes.</summary>
     public async Task HealDamageAsync()
     {
         long ordered = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
-        using (await JsonAsync("osd", "deep-scrub", "all")) { }
+        using (JsonDocument order = await JsonAsync("osd", "deep-scrub", "all"))
+        {
+            Assert.Empty(order.RootElement.GetProperty("failures").EnumerateArray().Select(one => one.GetString()));
+        }
 
         await WaitAsync("a deep scrub of every PG", async () =>
         {
