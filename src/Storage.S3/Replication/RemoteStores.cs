@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json.Serialization;
 using Storage.Client;
@@ -127,9 +128,9 @@ internal sealed class RemoteStores(Pool pool)
             return;
         }
 
-        await foreach (string name in new WorkLists(pool).ListAsync(WorkLists.Replication, cancellation))
+        await foreach ((_, BucketRecord other) in ListReplicatingAsync(cancellation))
         {
-            if (await FindBucketAsync(name, cancellation) is not { } other || other.Owner == user)
+            if (other.Owner == user)
             {
                 continue;
             }
@@ -149,22 +150,11 @@ internal sealed class RemoteStores(Pool pool)
     }
 
     /// <summary>Names the buckets whose rules replicate to a store.</summary>
-    internal async ValueTask<List<string>> ListSourcesAsync(string store, CancellationToken cancellation)
-    {
-        var sources = new List<string>();
-        await foreach (string name in new WorkLists(pool).ListAsync(WorkLists.Replication, cancellation))
-        {
-            if (
-                await FindBucketAsync(name, cancellation) is { } bucket
-                && ReplicationRule.Of(bucket.Settings).Any(rule => rule.Destination.Remote == store)
-            )
-            {
-                sources.Add(name);
-            }
-        }
-
-        return sources;
-    }
+    internal ValueTask<List<string>> ListSourcesAsync(string store, CancellationToken cancellation) =>
+        ListReplicatingAsync(cancellation)
+            .Where(one => ReplicationRule.Of(one.Bucket.Settings).Any(rule => rule.Destination.Remote == store))
+            .Select(one => one.Name)
+            .ToListAsync(cancellation);
 
     /// <summary>The user who replicates to a bucket of a store that is open to all.</summary>
     /// <param name="place">The store and its bucket.</param>
@@ -244,6 +234,19 @@ internal sealed class RemoteStores(Pool pool)
 
     private static S3Exception Taken(ReplicaPlace place) =>
         new(S3Error.AccessDenied, $"Another user replicates to {place}. Choose another bucket of that store.");
+
+    private async IAsyncEnumerable<(string Name, BucketRecord Bucket)> ListReplicatingAsync(
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        await foreach (string name in new WorkLists(pool).ListAsync(WorkLists.Replication, cancellation))
+        {
+            if (await FindBucketAsync(name, cancellation) is { } bucket)
+            {
+                yield return (name, bucket);
+            }
+        }
+    }
 
     private async ValueTask<BucketRecord?> FindBucketAsync(string name, CancellationToken cancellation)
     {

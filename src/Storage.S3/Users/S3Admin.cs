@@ -346,7 +346,8 @@ public sealed class S3Admin
     public IAsyncEnumerable<RemoteStore> ListRemotesAsync(string after, CancellationToken cancellation) =>
         _remotes.ListAsync(after, cancellation);
 
-    /// <summary>Takes such a store away; what was not copied yet waits until there is one of that name again.</summary>
+    /// <summary>Takes such a store away. What was not copied yet waits until the buckets' user has a store of that name
+    /// again.</summary>
     /// <param name="name">Its name.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <param name="beforeLoss">Awaited with the buckets that replicate to it, if there are any. It calls the removal

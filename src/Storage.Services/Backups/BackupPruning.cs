@@ -5,21 +5,16 @@ namespace Storage.Services;
 /// <summary>Applies retention rules, and frees the space of removed backups. Runs on the thread pool.</summary>
 /// <param name="repository">The backups.</param>
 /// <param name="access">The caller.</param>
-/// <param name="history">Asks the cluster; null if there is none.</param>
 /// <param name="cancellation">Gives up.</param>
-internal sealed class BackupPruning(
-    Repository repository,
-    BackupAccess access,
-    BackupHistory? history,
-    CancellationToken cancellation
-)
+internal sealed class BackupPruning(Repository repository, BackupAccess access, CancellationToken cancellation)
 {
     private readonly ExpiredBackups _expired = new(repository);
 
     /// <summary>Removes those backups of some volumes that no rule keeps, and returns their names. The rules count the
     /// backups of tenants apart, or a tenant could push an operator's out by making many. A tenant's rules also leave
-    /// the backups of release 1.4 alone, since any of them may be an operator's.</summary>
-    public async Task<List<string>> ExpireAsync(IEnumerable<string> volumes, Retention rules)
+    /// the backups of release 1.4 alone, since any of them may be an operator's. Without a cluster there is no
+    /// <paramref name="history"/>.</summary>
+    public async Task<List<string>> ExpireAsync(IEnumerable<string> volumes, Retention rules, BackupHistory? history)
     {
         var removed = new List<string>();
         foreach (string volume in volumes.Distinct().ToArray())
@@ -45,7 +40,7 @@ internal sealed class BackupPruning(
                     : read.Where(backup => backup.Content?.ByOperator is false).GroupBy(_ => true)
             )
             {
-                removed.AddRange(await RemoveExpiredAsync([.. apart], rules));
+                removed.AddRange(await RemoveExpiredAsync([.. apart], rules, history));
             }
         }
 
@@ -58,7 +53,13 @@ internal sealed class BackupPruning(
     /// it stays and displaces no other.</param>
     /// <param name="series">See <see cref="VolumeBackup.Series"/>.</param>
     /// <param name="rules">Which stay.</param>
-    public async Task ExpireSeriesAsync(IEnumerable<BackupName> made, string series, Retention rules)
+    /// <param name="history">Asks the cluster.</param>
+    public async Task ExpireSeriesAsync(
+        IEnumerable<BackupName> made,
+        string series,
+        Retention rules,
+        BackupHistory history
+    )
     {
         foreach (BackupName newest in made)
         {
@@ -71,20 +72,20 @@ internal sealed class BackupPruning(
             if (
                 !access.Rights.IsOperator
                 && read.Exists(IsUnmarked)
-                && !await history!.IsOfTenantsScheduleAsync(newest, series)
+                && !await history.IsOfTenantsScheduleAsync(newest, series)
             )
             {
                 read.RemoveAll(IsUnmarked);
             }
 
-            await RemoveExpiredAsync(read, rules);
+            await RemoveExpiredAsync(read, rules, history);
         }
     }
 
-    /// <summary>Requires that the caller may remove some backups.</summary>
+    /// <summary>Reads backups that the caller wants to remove, and refuses unless it may remove all.</summary>
     /// <returns>The id of the volume of each one that can be read.</returns>
     /// <exception cref="ServiceException">One is an operator's, and the caller is none.</exception>
-    public async Task<Dictionary<BackupName, string>> RequireOwnAsync(IEnumerable<BackupName> backups)
+    public async Task<Dictionary<BackupName, string>> ReadRemovableAsync(IEnumerable<BackupName> backups)
     {
         List<(BackupName Name, VolumeBackup? Content)> read = await ReadAsync(backups, static (_, _) => { });
         foreach ((BackupName name, VolumeBackup? content) in access.Rights.IsOperator ? [] : read)
@@ -156,7 +157,8 @@ internal sealed class BackupPruning(
     // The backups have one name, the oldest first. Several volumes may have had that name, and the newest may be empty.
     private async Task<List<string>> RemoveExpiredAsync(
         List<(BackupName Name, VolumeBackup? Content)> backups,
-        Retention rules
+        Retention rules,
+        BackupHistory? history
     )
     {
         var removed = new List<string>();

@@ -33,8 +33,8 @@ internal sealed class BackupRun(
     /// <summary>See <see cref="VolumeBackup.Series"/>.</summary>
     public string? Series { get; init; }
 
-    /// <summary>For the retention rules; null if there are none.</summary>
-    public BackupHistory? History { get; init; }
+    /// <summary>For the retention rules.</summary>
+    public required BackupHistory History { get; init; }
 
     /// <summary>Told of each backup when it stands.</summary>
     public Action<Contracts.Backup>? Made { get; init; }
@@ -86,11 +86,11 @@ internal sealed class BackupRun(
         Retention rules = BackupMessages.RulesOf(request.Keep);
         if (!rules.KeepsAll && (_failed.Count == 0 || !isGroup))
         {
-            var pruning = new BackupPruning(repository, access, History, cancellation);
+            var pruning = new BackupPruning(repository, access, cancellation);
             await (
                 Series is null
-                    ? pruning.ExpireAsync(_made.Select(backup => backup.Volume), rules)
-                    : pruning.ExpireSeriesAsync(_made, Series, rules)
+                    ? pruning.ExpireAsync(_made.Select(backup => backup.Volume), rules, History)
+                    : pruning.ExpireSeriesAsync(_made, Series, rules, History)
             );
             await pruning.CollectAsync(evenIfNotDue: false);
         }

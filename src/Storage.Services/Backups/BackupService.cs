@@ -165,8 +165,8 @@ public sealed class BackupService
                 }
             }
 
-            var pruning = new BackupPruning(repository, access, null, cancellation);
-            Dictionary<BackupName, string> volumeIds = await pruning.RequireOwnAsync(backups.Distinct());
+            var pruning = new BackupPruning(repository, access, cancellation);
+            Dictionary<BackupName, string> volumeIds = await pruning.ReadRemovableAsync(backups.Distinct());
             var reply = new RemoveBackupsReply();
             foreach (BackupName backup in backups.Distinct())
             {
@@ -204,8 +204,8 @@ public sealed class BackupService
         async Task<RemoveBackupsReply> PruneAsync(Repository repository)
         {
             List<BackupName> all = await ListAllAsync(repository, access, Access.All, cancellation);
-            var pruning = new BackupPruning(repository, access, history, cancellation);
-            List<string> removed = await pruning.ExpireAsync(all.Select(backup => backup.Volume), rules);
+            var pruning = new BackupPruning(repository, access, cancellation);
+            List<string> removed = await pruning.ExpireAsync(all.Select(backup => backup.Volume), rules, history);
             await pruning.CollectAsync(evenIfNotDue: true);
             return new RemoveBackupsReply { Removed = { removed } };
         }

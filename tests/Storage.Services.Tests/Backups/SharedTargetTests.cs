@@ -151,7 +151,10 @@ public sealed class SharedTargetTests : IDisposable
                 default
             );
             _world.Override = _ => Task.FromResult(ServerAnswer.Error(503, "ServiceUnavailable"));
-            var run = new BackupRun(Cluster.Store, new LoopCalls(), access, repository, default);
+            var run = new BackupRun(Cluster.Store, new LoopCalls(), access, repository, default)
+            {
+                History = new BackupHistory(Cluster.Store, default),
+            };
             await FailsAsync(
                 ErrorCode.Unavailable,
                 BackupFailures.OffLoopAsync(() => run.RunAsync(new() { All = "pool" }, null))
