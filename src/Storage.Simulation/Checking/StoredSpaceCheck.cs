@@ -117,7 +117,16 @@ internal sealed class StoredSpaceCheck(SimulatedCluster cluster)
         }
 
         long used = store.GetUse(collection).DataBytes;
-        return used > need ? $"{osd.Name} stores {used} bytes of pg {collection}, and needs {need}{example}" : null;
+        if (used <= need)
+        {
+            return null;
+        }
+
+        string aside = string.Concat(
+            ids.Where(id => !StoredGroups.IsContent(id) && store.Measure(collection, id, null) != default)
+                .Select(id => $"; {id} holds data")
+        );
+        return $"{osd.Name} stores {used} bytes of pg {collection}, and needs {need}{example}{aside}";
     }
 
     // The most writes that can have given some versions the same bytes in a block.

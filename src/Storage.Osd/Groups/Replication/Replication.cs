@@ -176,7 +176,12 @@ internal sealed class Replication : IEntryWriter
 
         write.GrowthBytes = Math.Max(0, _host.Store.Usage.UsedBytes - used);
         _log.OnWriteAppended(in write.Entry);
-        _store.Erasure?.Undo.OnSaved();
+        if (_store.Erasure is { Undo: var undo })
+        {
+            undo.OnSaved();
+            _told = CommittedTo; // only now: a write for which the disk has no room tells members nothing
+        }
+
         if (write.KeepsRemoved)
         {
             _store.Removed.Add(id, _lastKept = version);
@@ -223,7 +228,7 @@ internal sealed class Replication : IEntryWriter
         Transaction steps = write.StepsByMember?[_state.Self] ?? StepsOf(write, _state.Info.Shard);
         if (_store.Erasure is { Undo: var undo })
         {
-            undo.OnCommitted(_told = CommittedTo);
+            undo.OnCommitted(CommittedTo);
             undo.Save(in write.Entry, steps);
         }
 
