@@ -86,6 +86,16 @@ public sealed class ScenarioFileSimulationTests
     public void APgThatWasRemovedWritesNothing() =>
         Assert.Contains("osd.object_salvaged", Run("destroyed-blocks", 11000332, "2+1").Coverage.Keys);
 
+    // In this seed a full primary refuses the write that would have told its members what is committed.
+    [Fact]
+    public void MembersFreeWhatUndoesAWriteThoughTheNextOneIsRefused() =>
+        Assert.Contains("fault.FullDisk", Run("filling-disks", 276330608, "2+1").Coverage.Keys);
+
+    // In this seed an OSD recovers an object and gets an empty disk, and then a split leaves the PG without objects.
+    [Fact]
+    public void ACopyThatWentWithItsDiskDoesNotOutdateAReceipt() =>
+        Assert.Contains("fault.ReplaceDisk", RunOnTiers("filling-disks", 276330286).Coverage.Keys);
+
     private static SimulationResult RunOnTiers(string file, ulong seed) =>
         Run(Load(file) with { Tiers = [TierShape.Parse("2+1"), TierShape.Parse("3")] }, seed);
 

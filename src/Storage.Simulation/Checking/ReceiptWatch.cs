@@ -23,6 +23,15 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
 
     public void OnDamaged(OsdId osd, string name) => _damaged[(osd, name)] = cluster.Loop.Now;
 
+    /// <summary>The copies that an OSD had taken have left the cluster with its disk.</summary>
+    public void OnDiskReplaced(OsdId osd)
+    {
+        foreach ((OsdId, PgId) copy in _copied.Keys.Where(copy => copy.Osd == osd).ToArray())
+        {
+            _copied.Remove(copy);
+        }
+    }
+
     public void OnPushReply(OsdId osd, ReadOnlySpan<byte> body)
     {
         if (PeerClaims.ObjectTaken(body) is not null)

@@ -160,6 +160,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
         Durable = new DurableGroups();
         WasReplaced = true;
         Cluster.Damaged.RemoveWhere(damaged => damaged.Osd == Id);
+        Cluster.Receipts.OnDiskReplaced(Id);
     }
 
     /// <summary>The newest epoch when its disk last went back behind what it had confirmed; none if it never did.
