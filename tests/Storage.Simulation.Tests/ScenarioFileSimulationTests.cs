@@ -96,6 +96,11 @@ public sealed class ScenarioFileSimulationTests
     public void ACopyThatWentWithItsDiskDoesNotOutdateAReceipt() =>
         Assert.Contains("fault.ReplaceDisk", RunOnTiers("filling-disks", 276330286).Coverage.Keys);
 
+    // In this seed a short lease has just ended when the last listing is compared with the disks.
+    [Fact]
+    public void APgBetweenTwoLeasesStillHasItsObjects() =>
+        Assert.Contains("osd.lease_missing", RunOnTiers("filling-disks", 276331158).Coverage.Keys);
+
     private static SimulationResult RunOnTiers(string file, ulong seed) =>
         Run(Load(file) with { Tiers = [TierShape.Parse("2+1"), TierShape.Parse("3")] }, seed);
 

@@ -10,7 +10,22 @@ internal static class StoredStays
 {
     /// <summary>The stays of each object by the tier's pool. PGs that do not serve are left out, and so are objects
     /// that a primary misses.</summary>
-    public static SortedDictionary<ObjectId, SortedDictionary<long, StoredStay>> Read(SimulatedCluster cluster)
+    public static SortedDictionary<ObjectId, SortedDictionary<long, StoredStay>> Read(SimulatedCluster cluster) =>
+        Read(cluster, needsLease: true);
+
+    /// <summary>The same once the cluster has healed. No primary is outdated then, so a PG also counts in the moment
+    /// between the end of a short lease and its renewal.</summary>
+    public static SortedDictionary<ObjectId, SortedDictionary<long, StoredStay>> ReadHealed(SimulatedCluster cluster) =>
+        Read(cluster, needsLease: false);
+
+    /// <summary>The stays of one object in a line.</summary>
+    public static string Describe(SortedDictionary<long, StoredStay> stays) =>
+        string.Join("; ", stays.Select(stay => $"pool {stay.Key}:{Describe(stay.Value)}"));
+
+    private static SortedDictionary<ObjectId, SortedDictionary<long, StoredStay>> Read(
+        SimulatedCluster cluster,
+        bool needsLease
+    )
     {
         var objects = new SortedDictionary<ObjectId, SortedDictionary<long, StoredStay>>();
         var heads = new List<ObjectId>();
@@ -19,7 +34,8 @@ internal static class StoredStays
         {
             if (
                 map!.Locate(id).Primary is not { IsSome: true } primary
-                || cluster.Osds[primary.Value].FindGroup(id) is not { IsActive: true, IsServing: true } group
+                || cluster.Osds[primary.Value].FindGroup(id) is not { IsActive: true } group
+                || (needsLease && !group.IsServing)
             )
             {
                 continue;
@@ -43,10 +59,6 @@ internal static class StoredStays
 
         return objects;
     }
-
-    /// <summary>The stays of one object in a line.</summary>
-    public static string Describe(SortedDictionary<long, StoredStay> stays) =>
-        string.Join("; ", stays.Select(stay => $"pool {stay.Key}:{Describe(stay.Value)}"));
 
     private static string Describe(StoredStay stay) =>
         (stay.IsLive ? " live" : "")

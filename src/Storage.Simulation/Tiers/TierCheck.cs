@@ -71,7 +71,7 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
             shown.Add(id);
         }
 
-        SortedDictionary<ObjectId, SortedDictionary<long, StoredStay>> objects = StoredStays.Read(cluster);
+        SortedDictionary<ObjectId, SortedDictionary<long, StoredStay>> objects = StoredStays.ReadHealed(cluster);
         ObjectId[] there = [.. objects.Where(one => one.Value.Values.Any(stay => stay.IsLive)).Select(one => one.Key)];
         if (!shown.Order().SequenceEqual(there))
         {
@@ -87,7 +87,7 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
     {
         var mover = new ObjectMover(reader.Client!, cluster.NextRandom(), _ => { });
         var chosen = (
-            from one in StoredStays.Read(cluster)
+            from one in StoredStays.ReadHealed(cluster)
             from stay in one.Value
             where stay.Value.Snapshots.Count > 0
             orderby stay.Value.Snapshots.Count descending
@@ -182,7 +182,7 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
             return $"{mover.Name} has a move under way";
         }
 
-        foreach ((ObjectId id, SortedDictionary<long, StoredStay> stays) in StoredStays.Read(cluster))
+        foreach ((ObjectId id, SortedDictionary<long, StoredStay> stays) in StoredStays.ReadHealed(cluster))
         {
             if (!IsAtRest(stays, Owner.DirectoryId))
             {
