@@ -126,23 +126,15 @@ public sealed class ClusterFixture : IAsyncLifetime
             Assert.Empty(order.RootElement.GetProperty("failures").EnumerateArray().Select(one => one.GetString()));
         }
 
-        await WaitAsync("a deep scrub of every PG", async () =>
+        // How long all take depends on what earlier tests have stored, so the patience is for the next PG.
+        for (int left = int.MaxValue; left > 0; )
         {
-            using JsonDocument place = await JsonAsync("pg", "ls");
-            return place
-                .RootElement.GetProperty("pgs")
-                .EnumerateArray()
-                .All(pg =>
-                    pg.GetProperty("last_deep_scrub_unix_ms") is { } at
-                    && (
-                        at.ValueKind == JsonValueKind.String
-                            ? long.Parse(at.GetString()!, System.Globalization.CultureInfo.InvariantCulture)
-                            : at.GetInt64()
-                    )
-                        >= ordered - 1000
-                    && !pg.GetProperty("state").GetString()!.Contains("inconsistent", StringComparison.Ordinal)
-                );
-        });
+            int before = left;
+            await WaitAsync("the deep scrub of a further PG", async () =>
+                (left = await CountUnscrubbedAsync(ordered - 1000)) < before
+            );
+        }
+
         await WaitAsync("nothing but repairs that were cleared", async () =>
         {
             (await StorageAsync("osd", "clear-errors", "0", "1", "2")).Expect();
@@ -150,6 +142,21 @@ public sealed class ClusterFixture : IAsyncLifetime
             return health.RootElement.GetProperty("health").GetString() == "HEALTH_OK";
         });
         await WaitHealthyAsync();
+    }
+
+    private async Task<int> CountUnscrubbedAsync(long sinceUnixMilliseconds)
+    {
+        using JsonDocument place = await JsonAsync("pg", "ls");
+        return place
+            .RootElement.GetProperty("pgs")
+            .EnumerateArray()
+            .Count(pg =>
+                long.Parse(
+                    pg.GetProperty("last_deep_scrub_unix_ms").ToString(),
+                    System.Globalization.CultureInfo.InvariantCulture
+                ) < sinceUnixMilliseconds
+                || pg.GetProperty("state").GetString()!.Contains("inconsistent", StringComparison.Ordinal)
+            );
     }
 
     /// <summary>Waits until all PGs are active+clean and the health is good.</summary>
