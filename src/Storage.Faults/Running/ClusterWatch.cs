@@ -18,14 +18,23 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
     public IReadOnlyList<string> Accepted => [.. _accepted.Select(check => $"{check.Key}: {check.Value}")];
 
     /// <summary>Waits until every PG is active+clean and no health check is left but accepted ones.</summary>
+    /// <param name="patience">Begins anew whenever the number of verified PGs has a new low, or a new high since that
+    /// low: how long all take depends on what is stored, and on the load.</param>
+    /// <param name="cancellation">Gives up.</param>
     /// <returns>Null once it is so; else what is in the way when time is up.</returns>
     public async Task<string?> WaitHealthyAsync(TimeSpan patience, CancellationToken cancellation)
     {
         long start = Stopwatch.GetTimestamp();
+        (ulong fewest, ulong mostSince) = (ulong.MaxValue, 0);
         while (true)
         {
-            string? trouble = await TroubleAsync(cancellation).ConfigureAwait(false);
-            if (trouble is null || Stopwatch.GetElapsedTime(start) > patience)
+            (string? trouble, ulong? seen) = await LookAsync(cancellation).ConfigureAwait(false);
+            if (seen is { } verified && (verified < fewest || verified > mostSince))
+            {
+                (fewest, mostSince, start) = (Math.Min(fewest, verified), verified, Stopwatch.GetTimestamp());
+            }
+
+            if (trouble is null || Stopwatch.GetElapsedTime(start) >= patience)
             {
                 return trouble;
             }
@@ -34,7 +43,7 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
         }
     }
 
-    private async Task<string?> TroubleAsync(CancellationToken cancellation)
+    private async Task<(string? Trouble, ulong? VerifiedPgs)> LookAsync(CancellationToken cancellation)
     {
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         patience.CancelAfter(s_oneAnswer);
@@ -66,17 +75,19 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
                     .Checks.Where(check => !acceptedHealth.Contains(check.Code))
                     .Select(check => $"{check.Code}: {check.Summary}"),
             ];
-            return checks.Length > 0 ? string.Join("; ", checks)
+            string? trouble =
+                checks.Length > 0 ? string.Join("; ", checks)
                 : clean < status.Pgs || status.Pgs == 0 ? $"{clean} of {status.Pgs} PGs are active+clean"
                 : null;
+            return (trouble, status.Proof?.VerifiedPgs);
         }
         catch (RpcException e)
         {
-            return $"no monitor serves requests: {e.Status.Detail}";
+            return ($"no monitor serves requests: {e.Status.Detail}", null);
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            return "the monitors do not answer";
+            return ("the monitors do not answer", null);
         }
     }
 
