@@ -21,6 +21,8 @@ groups:
       - alert: StorageMonitorDown
         expr: >
           min by (cluster, mon) (storage_mon_in_quorum) == 0 and on (cluster) storage_health_check{code="MON_DOWN"} > 0
+        # A single scrape can meet a restart.
+        for: 5s
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.mon }} is not in the quorum"
@@ -63,6 +65,8 @@ groups:
           (sum by (cluster, pool) (storage_pool_pgs_in_state{state=~"peered|down|incomplete|stale"}) > 0)
           unless sum by (cluster, pool) (storage_pool_pgs_in_state{state=~"peered|down|incomplete|stale"})
           == sum by (cluster, pool) (storage_pool_pgs_in_state{state="readonly"})
+        # While a primary is replaced, a single scrape can meet such a state.
+        for: 5s
         labels: {severity: critical}
         annotations:
           summary: "PGs of pool {{ $labels.pool }} have too few copies or shards to serve"
