@@ -296,13 +296,21 @@ public sealed class PoolTrashTests
     }
 
     [Fact]
+    public void ARestoreThatBringsOtherPoolsAlongTakesAnAdministrator()
+    {
+        RemoveCircle();
+        var rights = Capabilities.Parse("cluster rw, objects r pool=b");
+        Assert.True(PoolRights.NeedsAdmin(Map, rights, new PoolTrashRestoreRequest { Pool = "a" }));
+    }
+
+    [Fact]
     public void APoolWaitsForWhatItsPartnerReadsFrom()
     {
         (long a, long b, long parents) = (Create("a"), Create("b"), Create("parents"));
         RemoveReader("a", b);
         RemoveReader("b", a, parents);
         Remove("parents");
-        Assert.Contains($"restore {parents}' first", Restore("a"));
+        Assert.Contains("volumes of pool 'b' read from pool 'parents'", Restore("a"));
         Assert.Equal(3, Map.TrashedPools.Count());
         RestoreAndTell("parents");
         RestoreAndTell("a");

@@ -49,21 +49,23 @@ internal static class PoolTrash
 
     /// <summary>Whether a removed pool reads from another, also by way of further removed ones. Pools that read from
     /// each other must not wait for each other.</summary>
-    public static bool ReadsFrom(MapDraft draft, PoolInfo reader, PoolInfo source)
+    public static bool ReadsFrom(IEnumerable<PoolInfo> pools, PoolInfo reader, PoolInfo source)
     {
         List<long> reached = [reader.Id];
         for (int i = 0; i < reached.Count; i++)
         {
-            reached.AddRange([.. (draft.FindPool(reached[i])?.Trash?.ReadsFrom ?? []).Except(reached)]);
+            long id = reached[i];
+            reached.AddRange([
+                .. In(pools).Where(pool => pool.Id == id).SelectMany(pool => pool.Trash!.ReadsFrom).Except(reached),
+            ]);
         }
 
         return reached.Contains(source.Id);
     }
 
     /// <summary>The other removed pools that read from one which reads from them.</summary>
-    public static IEnumerable<PoolInfo> PartnersOf(MapDraft draft, PoolInfo pool) =>
-        In(draft.Pools)
-            .Where(other => other.Id != pool.Id && ReadsFrom(draft, pool, other) && ReadsFrom(draft, other, pool));
+    public static IEnumerable<PoolInfo> PartnersOf(IEnumerable<PoolInfo> pools, PoolInfo pool) =>
+        In(pools).Where(other => other.Id != pool.Id && ReadsFrom(pools, pool, other) && ReadsFrom(pools, other, pool));
 
     /// <summary>Moves a pool to the trash.</summary>
     public static void Put(MapDraft draft, PoolInfo pool, PoolTies ties)

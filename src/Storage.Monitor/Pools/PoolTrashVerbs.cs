@@ -59,26 +59,39 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             );
         }
 
+        PoolInfo[] partners = [.. PoolTrash.PartnersOf(draft.Pools, pool)];
+        PoolInfo[] returning = [pool, .. partners];
+
         // Mirrors would take the older pool's records for the present ones.
-        PoolInfo? rival = draft.Pools.FirstOrDefault(other =>
-            other is { TierOf: 0, Trash: null, Application: PoolInfo.MirrorApplication }
-        );
+        PoolInfo[] ofMirrors =
+        [
+            .. draft
+                .PoolsInUse.Concat(returning)
+                .Where(one => one is { TierOf: 0, Application: PoolInfo.MirrorApplication }),
+        ];
         RefusedException.ThrowUnless(
-            pool.Application != PoolInfo.MirrorApplication || rival is null,
-            $"pool '{rival?.Name}' has the records of mirrors now, and only one pool can: remove it first"
+            ofMirrors.Length < 2 || ofMirrors[^1].Trash is null,
+            $"pool '{ofMirrors.FirstOrDefault()?.Name}' has the records of mirrors now, and only one pool can: "
+                + "remove it first"
         );
 
         // A source that stayed in the trash would be purged in its time, under clones that are in use again.
-        PoolInfo[] partners = [.. PoolTrash.PartnersOf(draft, pool)];
-        long[] returning = [pool.Id, .. partners.Select(partner => partner.Id)];
-        long[] sources = [.. partners.Prepend(pool).SelectMany(one => one.Trash!.ReadsFrom).Except(returning)];
-        if (PoolTrash.In(draft.Pools).FirstOrDefault(other => sources.Contains(other.Id)) is { } first)
+        (string Reader, long Source)[] reads =
+        [
+            .. from reader in returning
+            from source in reader.Trash!.ReadsFrom.Except(returning.Select(one => one.Id))
+            select (reader.Name, source),
+        ];
+        foreach ((string reader, long source) in reads)
         {
-            throw new RefusedException(
-                RefusalReason.NotAllowedNow,
-                $"volumes of pool '{pool.Name}' read from pool '{first.Name}', which is in the trash too: run "
-                    + $"'storage pool trash restore {first.Id}' first"
-            );
+            if (draft.FindPool(source) is { Trash: not null } first)
+            {
+                throw new RefusedException(
+                    RefusalReason.NotAllowedNow,
+                    $"volumes of pool '{reader}' read from pool '{first.Name}', which is in the trash too: run "
+                        + $"'storage pool trash restore {first.Id}' first"
+                );
+            }
         }
 
         List<string> sentences = [$"{BringBack(draft, pool, name)} (epoch {draft.Epoch})."];
@@ -89,11 +102,11 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
         }
 
         sentences.AddRange(
-            sources
-                .Where(id => draft.FindPool(id) is null)
-                .Select(id =>
-                    $"The pool with id {id} is gone for good, so the volumes here that were cloned or moved from it "
-                    + "cannot be read: restore those from backups."
+            reads
+                .Where(read => draft.FindPool(read.Source) is null)
+                .Select(read =>
+                    $"The pool with id {read.Source} is gone for good, so the volumes of '{read.Reader}' that were "
+                    + "cloned or moved from it cannot be read: restore those from backups."
                 )
         );
         sentences.Add(
@@ -125,7 +138,10 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
     private static string Purge(MapDraft draft, PoolTrashPurgeRequest request)
     {
         PoolInfo pool = PoolTrash.Find(draft.Pools, request.Pool);
-        if (PoolTrash.Needing(draft, pool).FirstOrDefault(one => !PoolTrash.ReadsFrom(draft, pool, one)) is { } other)
+        if (
+            PoolTrash.Needing(draft, pool).FirstOrDefault(one => !PoolTrash.ReadsFrom(draft.Pools, pool, one)) is
+            { } other
+        )
         {
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,

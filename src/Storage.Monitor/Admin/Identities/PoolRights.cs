@@ -34,7 +34,8 @@ internal static class PoolRights
             );
     }
 
-    /// <summary>Whether a pool that may be meant is protected, or its name would open it to the caller.</summary>
+    /// <summary>Whether a pool that may be meant is protected, brings others back with it, or its name would open it
+    /// to the caller.</summary>
     public static bool NeedsAdmin(ClusterMap map, Capabilities rights, PoolTrashRestoreRequest request) =>
         map
             .TrashedPools.Where(pool => Pools.PoolTrash.IsCalled(pool, request.Pool))
@@ -43,6 +44,7 @@ internal static class PoolRights
                 PoolInfo after = request.NewName.Length > 0 ? pool with { Name = request.NewName } : pool;
                 return ProtectedPools.IsReserved(map, pool.Name, pool.Application)
                     || ProtectedPools.IsReserved(map, after.Name, after.Application)
+                    || Pools.PoolTrash.PartnersOf(map.TrashedPools, pool).Any()
                     || (rights.In(after) & ~rights.In(pool with { Name = TrashMark.AliasOf(pool.Id) })) != Access.None;
             });
 
