@@ -86,11 +86,13 @@ groups:
           summary: "{{ $labels.daemon }} on {{ $labels.host }} has waited {{ $value | humanizeDuration }} for an OSD"
           description: "'storage ops slow' tells why; if it lists nothing, the gateway does not reach that OSD."
       - alert: StorageDiskSlow
+        # Without 'up', the last interval of an OSD that has died would count again and again.
         expr: >
           (histogram_quantile(0.5, irate(storage_osd_commit_seconds_bucket[1m])) > 0.05)
           > on (cluster) group_left
           4 * quantile by (cluster) (0.5, histogram_quantile(0.5, irate(storage_osd_commit_seconds_bucket[1m])) > 0)
           unless on (cluster) max_over_time(storage_health_check{code="OSD_FULL"}[1m]) > 0
+          and on (instance) up{job="storage"} == 1
         for: 5s
         labels: {severity: warning}
         annotations:
