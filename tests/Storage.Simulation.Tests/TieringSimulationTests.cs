@@ -41,6 +41,17 @@ public sealed class TieringSimulationTests
         }
     }
 
+    // In this seed a tier is made while the disk of a PG's primary is replaced, so the new disk lacks the first maps.
+    [Fact]
+    public void APgThatWasNeverActiveLearnsItsPastFromOsdsWithoutACopy()
+    {
+        SimulationResult result = new SimulationRun(276336899, Scenario.Load("tiering")).Execute();
+
+        Assert.True(result.Failure is null, result.Failure);
+        Assert.Contains("fault.ReplaceDisk", result.Coverage.Keys);
+        Assert.DoesNotContain("gap.former_disk_declared_lost", result.Coverage.Keys);
+    }
+
     [Theory]
     [InlineData("""{ "tiers": ["fast"] }""", "is no tier")]
     [InlineData("""{ "tiers": ["4+2"], "upgrade_share": 0 }""", "min_osds must be at least 6")]

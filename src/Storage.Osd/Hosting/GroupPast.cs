@@ -69,6 +69,23 @@ internal sealed class GroupPast(OsdState state, MapStore maps)
         }
     }
 
+    /// <summary>What this OSD tells a primary of the past of a PG that it does not hold. No copy knows the past of a PG
+    /// that has never been active, and a primary with a new disk lacks the maps. Those of older pools are not searched,
+    /// since they cannot lead back to the beginning.</summary>
+    public PgHistory TellWithoutCopy(in GroupHeader header)
+    {
+        PoolInfo pool = state.Map!.FindPool(header.Group.Pool)!;
+        return maps.MapAt(pool.Created) is not null
+            ? HistoryOf(header.Group, pool)
+            : new PgHistory
+            {
+                Created = pool.Created,
+                KnownFrom = state.Epoch,
+                SameIntervalSince = header.Interval,
+                MapEpoch = state.Epoch,
+            };
+    }
+
     /// <summary>Whether the interval that a sender had in its map goes on in ours. Where our maps do not tell, it asks
     /// again once it has our map.</summary>
     public bool GoesOn(in GroupHeader header)

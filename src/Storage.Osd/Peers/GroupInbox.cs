@@ -116,13 +116,6 @@ internal sealed class GroupInbox(
 
         if (type == OsdMessageType.InfoRequest)
         {
-            var nothing = new PgHistory
-            {
-                Created = map.FindPool(header.Group.Pool)!.Created,
-                KnownFrom = map.Epoch,
-                SameIntervalSince = header.Interval,
-                MapEpoch = map.Epoch,
-            };
             PeeringMember.AnswerInfo(
                 host,
                 header with
@@ -132,7 +125,7 @@ internal sealed class GroupInbox(
                 from,
                 false,
                 new PgInfo { IsComplete = !groups.HasLeftovers(header.Group) }, // then it cannot serve at once
-                nothing,
+                past.TellWithoutCopy(in header),
                 TimeSpan.Zero,
                 lacksObjects: false
             );

@@ -216,7 +216,8 @@ internal sealed class Peering
         peer.NewestLacking = reader.Remaining > 0 ? reader.ReadPgVersion() : PgVersion.Zero;
         peer.DiskTrust = reader.Remaining > 0 ? DiskTrust.Decode(ref reader) : default;
         peer.HasInfo = true;
-        if (peer.Exists && _state.History.Merge(history) && _state.Phase >= GroupPhase.Activating)
+        bool isOfUse = peer.Exists || _state.History.HasGap;
+        if (isOfUse && _state.History.Merge(history) && _state.Phase >= GroupPhase.Activating)
         {
             // One who was asked late. What is learned before is written down when the interval starts.
             _store.PersistHistory();
