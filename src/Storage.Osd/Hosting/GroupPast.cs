@@ -70,12 +70,18 @@ internal sealed class GroupPast(OsdState state, MapStore maps)
     }
 
     /// <summary>What this OSD tells a primary of the past of a PG that it does not hold. No copy knows the past of a PG
-    /// that has never been active, and a primary with a new disk lacks the maps. Those of older pools are not searched,
-    /// since they cannot lead back to the beginning.</summary>
+    /// that has never been active, and a primary with a new disk lacks the maps. It tells nothing unless it has every
+    /// map since the pool's creation.</summary>
     public PgHistory TellWithoutCopy(in GroupHeader header)
     {
         PoolInfo pool = state.Map!.FindPool(header.Group.Pool)!;
-        return maps.MapAt(pool.Created) is not null
+        Epoch reached = pool.Created;
+        while (maps.MapAt(reached) is not null)
+        {
+            reached = reached.Next;
+        }
+
+        return reached > state.Epoch
             ? HistoryOf(header.Group, pool)
             : new PgHistory
             {
