@@ -3,6 +3,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Client;
 using Storage.Tests.Kit.Osd;
 using Xunit;
 using static Storage.Tests.Kit.Block.VolumeWorld;
@@ -110,6 +111,36 @@ public sealed class VolumeCreationTests
 
                 Assert.Equal(before, await StoredAsync());
             }
+        });
+
+    [Theory]
+    [InlineData("create")]
+    [InlineData("clone")]
+    [InlineData("move")]
+    public void ACommandThatIsInDoubtAboutTheNameSparesWhatWasWrittenUnderIt(string command) =>
+        _world.Run(async () =>
+        {
+            await BeginAsync();
+            await _world.CreateAsync("slow/old", 3);
+            bool wasWritten = false;
+            var client = new DoubtingClient(_world.Cluster.Client, async () =>
+            {
+                if (wasWritten || (await Store.ListAsync("fast")).Count == 0)
+                {
+                    return false;
+                }
+
+                await _world.WriteAsync("fast/new", 9);
+                return wasWritten = true;
+            });
+            var doubting = new VolumeStore(client, _world.Cluster.Loop.TimeProvider, new Random(5));
+            await Task.WhenAny(
+                command == "move"
+                    ? doubting.Mover.MoveAsync(Name("slow/old"), Name("fast/new")).AsTask()
+                    : MakeAsync(doubting, command)
+            );
+            Assert.True(wasWritten);
+            Assert.Equal(9, await _world.ReadAsync("fast/new"));
         });
 
     [Fact]
@@ -238,5 +269,27 @@ public sealed class VolumeCreationTests
         }
 
         return [.. stored.Order(StringComparer.Ordinal)];
+    }
+
+    // Carries every operation out, and then asks whether its answer is lost.
+    private sealed class DoubtingClient(IObjectClient client, Func<Task<bool>> isLost) : PassingClient(client)
+    {
+        public override async ValueTask<OperationResult> ExecuteAsync(
+            long pool,
+            string objectName,
+            ObjectOperation operation,
+            OperationContext context,
+            CancellationToken cancellation = default
+        )
+        {
+            OperationResult result = await Inner.ExecuteAsync(pool, objectName, operation, context, cancellation);
+            if (!await isLost())
+            {
+                return result;
+            }
+
+            result.Dispose();
+            return OperationResult.Create(ResultCode.InDoubt);
+        }
     }
 }

@@ -107,8 +107,19 @@ public sealed class VolumeCreation(VolumeStore store)
         }
         catch (Exception exception) when (exception is VolumeException or ObjectOperationException)
         {
-            await GiveUpAsync(info, cancellation);
-            throw;
+            // A failure does not prove that the name is missing: the answer may have been lost. Others may have written
+            // to the volume since.
+            ResultCode revoked = await RevokeAsync(info.PoolId, KeyOf(info.Name.Name, info.Id), s_valid, cancellation);
+            if (revoked is not (ResultCode.Ok or ResultCode.GuardFailed))
+            {
+                throw; // If the intent is still there, the next command for this name clears up.
+            }
+
+            if (revoked == ResultCode.Ok || !await HasNameAsync(info, cancellation))
+            {
+                await GiveUpAsync(info, cancellation);
+                throw;
+            }
         }
 
         await RemoveAbandonedAsync(info.PoolId, info.Name, cancellation);
@@ -125,6 +136,10 @@ public sealed class VolumeCreation(VolumeStore store)
     /// <exception cref="VolumeException">The name is taken, or its namespace is missing or full.</exception>
     internal ValueTask EnterMovedAsync(VolumeInfo info, ulong owner, CancellationToken cancellation) =>
         EnterNameAsync(info, null, owner, cancellation);
+
+    /// <summary>Whether the directory leads to a volume: under any name, from the trash, or for its clones.</summary>
+    internal async ValueTask<bool> HasNameAsync(VolumeInfo info, CancellationToken cancellation) =>
+        await new VolumeNames(store).FindAsync(info.PoolId, info.Id, cancellation) is not null;
 
     /// <summary>Removes what other commands have begun under a name that is taken now. A command that is still alive
     /// is refused when it comes to enter the name.</summary>
@@ -193,11 +208,7 @@ public sealed class VolumeCreation(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        byte[] key = KeyOf(name.Name, id);
-        ObjectOperation revoke = new ObjectOperation()
-            .Add(OperationCode.CompareOmap, key: key, value: state)
-            .Add(OperationCode.SetOmap, key: key, value: s_revoked);
-        ResultCode result = await ChangeAsync(pool, revoke, cancellation);
+        ResultCode result = await RevokeAsync(pool, KeyOf(name.Name, id), state, cancellation);
         if (result == ResultCode.GuardFailed)
         {
             return; // Its command has entered the name or given up, or another command is removing it.
@@ -260,7 +271,7 @@ public sealed class VolumeCreation(VolumeStore store)
 
             if (intent is not null && !await IsValidAsync(info, intent, cancellation))
             {
-                if (await new VolumeNames(store).FindAsync(info.PoolId, info.Id, cancellation) is not null)
+                if (await HasNameAsync(info, cancellation))
                 {
                     return; // The name was entered, and somebody has renamed the volume since.
                 }
@@ -284,6 +295,15 @@ public sealed class VolumeCreation(VolumeStore store)
         )
             is { } state
         && state.AsSpan().SequenceEqual(s_valid);
+
+    private ValueTask<ResultCode> RevokeAsync(long pool, byte[] intent, byte[] state, CancellationToken cancellation) =>
+        ChangeAsync(
+            pool,
+            new ObjectOperation()
+                .Add(OperationCode.CompareOmap, key: intent, value: state)
+                .Add(OperationCode.SetOmap, key: intent, value: s_revoked),
+            cancellation
+        );
 
     private ValueTask<ResultCode> ChangeAsync(long pool, ObjectOperation operation, CancellationToken cancellation) =>
         store.Client.TryRunAsync(pool, VolumeObjects.Directory, operation, cancellation, evenIfFull: true);

@@ -239,9 +239,13 @@ public sealed class VolumeMover(VolumeStore store)
         catch (Exception e)
             when (e is VolumeException or ObjectOperationException { Result: not ResultCode.Blocklisted })
         {
-            // Since the check somebody has taken the name, or the room in the namespace.
-            await SwitchBackAsync(volume, source, cancellation);
-            throw;
+            // Since the check somebody has taken the name, or the room in the namespace. Or only the answer was lost,
+            // and the volume may be in use under its new name.
+            if (!await store.Creation.HasNameAsync(moved, cancellation))
+            {
+                await SwitchBackAsync(volume, source, cancellation);
+                throw;
+            }
         }
 
         return source;
