@@ -66,6 +66,7 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
     )
     {
         Principal who = call.GetHttpContext().Features.GetRequiredFeature<Principal>();
+        string from = Rpc.Admin.AuditText.AddressOf(call.GetHttpContext().Connection.RemoteIpAddress);
         var warnings = new List<(string, string)>();
         long began = Stopwatch.GetTimestamp();
         try
@@ -92,14 +93,14 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
                 call.CancellationToken.IsCancellationRequested || call.Status.StatusCode == StatusCode.DeadlineExceeded
                     ? ErrorCode.Cancelled
                     : ServiceException.CodeOf(failure);
-            recorder.Record(who, call.Method, request, Stopwatch.GetElapsedTime(began), code, failure);
+            recorder.Record(who, from, call.Method, request, Stopwatch.GetElapsedTime(began), code, failure);
             throw ApiErrors.ToRpc(
                 code,
                 code == ErrorCode.Internal ? "the gateway has a fault, which its log describes" : Describe(failure)
             );
         }
 
-        recorder.Record(who, call.Method, request, Stopwatch.GetElapsedTime(began));
+        recorder.Record(who, from, call.Method, request, Stopwatch.GetElapsedTime(began));
         lock (warnings)
         {
             return [.. warnings];

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Api.Description;
 using Storage.Cluster;
 using Storage.Reactor.Metrics;
+using Storage.Rpc.Admin;
 using Storage.Services;
 
 namespace Storage.Api;
@@ -32,6 +33,9 @@ public sealed class CallRecorder(ILogger log)
 
     private readonly SortedDictionary<(string Method, ErrorCode? Code), (long Calls, TimeSpan Time)> _counts = [];
 
+    /// <summary>Takes the entries for the audit log.</summary>
+    public Action<AuditEntry> Audit { get; init; } = static _ => { };
+
     /// <summary>Adds the counters to a page of metrics.</summary>
     public void WriteMetrics(MetricPage page)
     {
@@ -50,6 +54,7 @@ public sealed class CallRecorder(ILogger log)
 
     internal void Record(
         Principal who,
+        string from,
         string path,
         IMessage request,
         TimeSpan took,
@@ -64,14 +69,30 @@ public sealed class CallRecorder(ILogger log)
             _counts[(method.Name, code)] = (calls + 1, time + took);
         }
 
+        bool isRefused = code is ErrorCode.NotPermitted or ErrorCode.Unauthenticated;
+        if (!method.IsRead || isRefused)
+        {
+            AuditEntry entry = AuditText.Describe("api", method.Name, request);
+            (entry.Who, entry.From) = (who.Name, from);
+            entry.Result =
+                code is null ? AuditResults.Ok
+                : isRefused ? AuditResults.Refused
+                : AuditResults.Failed;
+            entry.Reason =
+                code is null ? ""
+                : code == ErrorCode.Internal ? NameOf(code)
+                : failure?.Message ?? NameOf(code);
+            Audit(entry);
+        }
+
         if (code == ErrorCode.Internal)
         {
             log.LogError(failure, "API: {Method} of {Caller} has failed", method.Name, who.Name);
         }
         else if (!method.IsRead && code is null or ErrorCode.Cancelled)
         {
-            // A call that was given up may have changed something too. Refusals are only counted: they cost a caller
-            // nothing, and would fill the log.
+            // A call that was given up may have changed something too. Refusals stay out of this log: they cost a
+            // caller nothing, and would fill it.
             log.LogInformation(
                 "API: {Caller} {Method} {Subject}: {Outcome}",
                 who.Name,

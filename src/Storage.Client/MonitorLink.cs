@@ -23,6 +23,8 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
     /// <summary>The newest formats that the monitor reads; null while no connection is open.</summary>
     public byte? Level => _open ? _connection!.Peer.Level : null;
 
+    public MonitorCalls Calls { get; } = new(client);
+
     public void Dial()
     {
         _addresses.Clear();
@@ -66,6 +68,9 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
             _connection!.Send(MessageType.NewestEpoch, _body.WrittenSpan);
         }
     }
+
+    /// <summary>Sends a message. The connection has to be open.</summary>
+    public void Send(MessageType type, ReadOnlySpan<byte> body) => _connection!.Send(type, body);
 
     /// <summary>Sends a message that a monitor answers like a ping: one that stays silent is left for the next. The
     /// connection has to be open.</summary>
@@ -112,6 +117,7 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
         }
 
         WatchLife();
+        Calls.OnOpened();
     }
 
     // While calls wait, a monitor that hangs or was cut off must be left before an OSD that went with it is marked
@@ -168,6 +174,10 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
             var reader = new WireReader(message.Body);
             reader.ReadVersion(1, "newest epoch");
             client.OnNewestEpoch(reader.ReadUInt64(), new Epoch(reader.ReadUInt32()));
+        }
+        else if (message.Type == MessageType.MonitorCallReply)
+        {
+            Calls.OnReply(MonitorCall.Decode(message.Body));
         }
     }
 

@@ -284,6 +284,15 @@ public sealed class ClusterMap
         return known.Groups[group.Seed] ??= Placement.Compute(this, _pools[group.Pool], known.Placement, group);
     }
 
+    /// <summary>The OSDs that a PG would have if all were up.</summary>
+    /// <param name="group">The PG; the map must contain it.</param>
+    public OsdId[] AssignedTo(PgId group)
+    {
+        PoolPlacement placement = (_mappings[group.Pool] ?? Remember(group.Pool)).Placement;
+        Span<int> raw = Placement.Assign(this, _pools[group.Pool], placement, group, new int[Placement.MostCopies]);
+        return [.. raw.ToArray().Where(osd => osd != CrushMap.ItemNone).Select(osd => new OsdId(osd))];
+    }
+
     private PoolMappings Remember(long pool)
     {
         ref PoolMappings? slot = ref System.Runtime.InteropServices.CollectionsMarshal.GetValueRefOrNullRef(

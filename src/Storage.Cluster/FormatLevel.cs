@@ -126,6 +126,16 @@ public static class FormatLevel
     /// <summary>New namespaces have serial numbers, which gateways write into the ledgers of usage.</summary>
     public const byte NamespaceSerials = SickDisks;
 
+    /// <summary>Clients may call some methods of the admin API over their sessions; older monitors would hang up.
+    /// </summary>
+    public const byte MonitorCalls = SickDisks;
+
+    /// <summary>Monitors keep receivers among records that older ones could not read.</summary>
+    public const byte Notifications = SickDisks;
+
+    /// <summary>Monitors keep an audit log, which older ones could not read.</summary>
+    public const byte Audit = SickDisks;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = SickDisks;
 }

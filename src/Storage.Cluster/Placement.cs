@@ -19,7 +19,7 @@ public sealed record PgMapping(OsdId[] Up, OsdId[] Acting)
 /// <c>hashpspool</c>.</summary>
 public static class Placement
 {
-    private const int MostCopies = 64;
+    internal const int MostCopies = 64;
 
     /// <summary>Makes the id of a live object from its name, with Ceph's object hash (rjenkins).</summary>
     /// <param name="name">The object's name.</param>
@@ -58,10 +58,10 @@ public static class Placement
         return CrushHash.StringHash(utf8[..length]);
     }
 
-    internal static PgMapping Compute(ClusterMap map, PoolInfo pool, PoolPlacement placement, PgId group)
+    // Fills the beginning of a span of MostCopies, and returns that part.
+    internal static Span<int> Assign(ClusterMap map, PoolInfo pool, PoolPlacement placement, PgId group, Span<int> raw)
     {
         ReadOnlySpan<int> chosen = placement.Choose(map, pool, group.Seed);
-        Span<int> raw = stackalloc int[MostCopies];
         raw = raw[..chosen.Length];
         chosen.CopyTo(raw);
         if (map.UpmapItems.TryGetValue(group, out (OsdId From, OsdId To)[]? items))
@@ -69,7 +69,12 @@ public static class Placement
             ApplyUpmap(map, raw, items);
         }
 
-        OsdId[] up = KeepUp(map, raw);
+        return raw;
+    }
+
+    internal static PgMapping Compute(ClusterMap map, PoolInfo pool, PoolPlacement placement, PgId group)
+    {
+        OsdId[] up = KeepUp(map, Assign(map, pool, placement, group, stackalloc int[MostCopies]));
         if (!map.PgTemp.TryGetValue(group, out OsdId[]? temp))
         {
             return new PgMapping(up, up);

@@ -26,7 +26,7 @@ public static class CsiDriver
         ILogger log = logging.CreateLogger("csi");
         using var signals = new StopSignals(s_stopLimit, why => Console.Error.WriteLine($"storage: {why}"));
         await using ClusterSession cluster = await ClusterSession.OpenAsync(options, log);
-        var recorder = new CallRecorder(log);
+        var recorder = new CallRecorder(log, cluster.Audit.Add);
         await using FailoverWatcher? failover = options.Failover is { } watch
             ? new(watch, options.DriverName, new VolumeFence(cluster), TimeProvider.System, log)
             : null;

@@ -97,6 +97,7 @@ public sealed class MonitorProcess(
         _keeper.Chore = ending => home.HoldAuthorityAsync(_keeper, ending);
         _keeper.Start();
         _view = new ClusterObserver(context, folder, _daemon) { TakesFaults = faultFolder is not null };
+        _daemon.LoginRefused = (who, from, why) => context.Audit.AddRefusedLogin("admin", who, from, why);
         _daemon.PoolGuard = new DependentsGuard(_view);
         _admin = await MonitorAdminServer
             .StartAsync(
@@ -109,7 +110,10 @@ public sealed class MonitorProcess(
                     : options.Self.AdminAddress,
                 TimeProvider.System,
                 logging.Apply,
-                new AdminTls(home.Identity, home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null),
+                new AdminTls(home.Identity, home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null)
+                {
+                    Refused = _daemon.LoginRefused,
+                },
                 CancellationToken.None
             )
             .ConfigureAwait(false);

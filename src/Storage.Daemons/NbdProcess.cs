@@ -77,6 +77,8 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
                 _api = new GatewayApi(context, _session, "nbd", address, store, _core.Options.Keys);
                 _chores = new GatewayChores(_core, text => context.Log.LogInformation("{Done}", text));
                 _chores.Start();
+                _server.LoginRefused += (who, remote, why) =>
+                    context.Audit.AddRefusedLogin("nbd", who, Rpc.Admin.AuditText.AddressOf(remote), why);
                 _server.ConnectionFailed += (remote, problem) =>
                     context.WarnOfConnection(remote is null ? $"{problem}" : $"connection from {remote}: {problem}");
             })

@@ -7,6 +7,7 @@ using Storage.Daemons.Web;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Faults;
+using Storage.Rpc.Admin;
 using Storage.S3;
 using Storage.S3.Objects;
 using Storage.Security;
@@ -61,7 +62,7 @@ public sealed class S3Process(
             .OpenAsync(context, file, faultFolder is not null, isExposed)
             .ConfigureAwait(false);
         _admin = _session.NewAdmin();
-        options = options with { ReadPoolFills = ReadPoolFillsAsync };
+        options = options with { ReadPoolFills = ReadPoolFillsAsync, Audit = Record };
         var loops = new ClientLoops(_session, Loops, context.Warn);
         var gateway = new S3Gateway(loops.Client, options, TimeProvider.System, context.Log);
         _server = S3Server.Build(gateway, options, logging.Apply);
@@ -135,12 +136,29 @@ public sealed class S3Process(
         _ending.Dispose();
     }
 
+    private void Record(AuditedRequest request) =>
+        context.Audit.Add(
+            new AuditEntry
+            {
+                Face = "s3",
+                Who = request.Who,
+                From = AuditText.AddressOf(request.From),
+                Action = request.Action ?? AuditText.Login,
+                Subject = request.Subject,
+                Result =
+                    request.IsRefused ? AuditResults.Refused
+                    : request.Error.Length > 0 ? AuditResults.Failed
+                    : AuditResults.Ok,
+                Reason = request.Error,
+            }
+        );
+
     private async Task<IReadOnlyList<PoolFill>> ReadPoolFillsAsync(CancellationToken cancellation)
     {
         try
         {
-            Rpc.Admin.PoolListReply reply = await _admin!.Client.PoolListAsync(
-                new Rpc.Admin.PoolListRequest(),
+            PoolListReply reply = await _admin!.Client.PoolListAsync(
+                new PoolListRequest(),
                 cancellationToken: cancellation
             );
             return

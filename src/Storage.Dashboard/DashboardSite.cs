@@ -49,6 +49,8 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         ["/s3-users"] = typeof(S3Users),
         ["/settings"] = typeof(Settings),
         ["/log"] = typeof(Log),
+        ["/audit"] = typeof(AuditPage),
+        ["/notifications"] = typeof(Pages.Notifications),
         ["/alerts"] = typeof(Alerts),
         ["/faults"] = typeof(FaultsPage),
     };
@@ -198,6 +200,14 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
             return;
         }
 
+        // A name that no user has may be a password in the wrong field.
+        string claimed = Nodes.Administration.DashboardAccess.PrincipalOf(form["user"].ToString(), "").Name;
+        view.Context.Audit.AddRefusedLogin(
+            "dashboard",
+            view.Map.Security.Entities.ContainsKey(claimed) ? claimed : "(an unknown user)",
+            Rpc.Admin.AuditText.AddressOf(visit.Call.Connection.RemoteIpAddress),
+            "the user or the password is wrong"
+        );
         view.Context.WarnOfConnection($"a login from {visit.Call.Connection.RemoteIpAddress} has failed");
         await RenderAsync(
             visit with
@@ -231,7 +241,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         var button = Button.Find(form["verb"].ToString(), view.TakesFaults);
         if (run.Change.WantsConfirmation)
         {
-            run.User.Require(run.Change, view.Map); // nobody is asked to confirm what would be refused
+            _runner.Require(run); // nobody is asked to confirm what would be refused
             string warning = button.Warning ?? describe(run.Change.Verb);
             await RenderAsync(visit with { Run = run, Message = warning }, typeof(Confirmation));
             return;

@@ -22,7 +22,13 @@ internal sealed class Logins(ClusterObserver view)
             _sessions.TryGetValue(TokenOf(call), out var session) && session.Ends > DateTimeOffset.UtcNow
                 ? session.Who
                 : DaemonWeb.CallerOf(call)
-        );
+        )
+            is { } user
+            ? user with
+            {
+                Address = Rpc.Admin.AuditText.AddressOf(call.Connection.RemoteIpAddress),
+            }
+            : null;
 
     public bool TryBegin(HttpContext call, string user, string password)
     {

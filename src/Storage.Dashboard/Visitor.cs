@@ -27,6 +27,9 @@ internal sealed record Visitor(Principal Principal, Capabilities Rights)
 {
     public string Name => Principal.Name;
 
+    /// <summary>The IP address of its browser.</summary>
+    public string Address { get; init; } = "";
+
     /// <summary>The role that comes nearest to its rights.</summary>
     public string Role =>
         Rights.IsAdmin ? DashboardRoles.Admin

@@ -12,7 +12,7 @@ internal sealed class VolumeRights(IObjectClient client)
     public ClusterMap? Map => client.Map;
 
     /// <summary>The refusal for a client without the right. It does not tell whether the volume exists.</summary>
-    public static IOException Refusal(Principal who, string volume) =>
+    public static NotAllowedException Refusal(Principal who, string volume) =>
         new($"{who.Name} may not use volume {volume}; see 'storage auth ls'");
 
     /// <summary>What an identity may do with a volume of this name, whether one exists or not.</summary>

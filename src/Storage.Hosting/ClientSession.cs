@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Google.Protobuf;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
@@ -22,6 +23,8 @@ public sealed class ClientSession : IAsyncDisposable
 {
     private readonly bool _ownsThread;
     private readonly List<Task<ClientSession>> _further = []; // locked while it is used
+    private readonly CancellationTokenSource _ending = new();
+    private Task _auditing = Task.CompletedTask;
     private bool _isDisposed;
 
     private ClientSession(LoopThread thread, ObjectClient inner, bool ownsThread)
@@ -146,6 +149,10 @@ public sealed class ClientSession : IAsyncDisposable
             return new ClientSession(its, client, ownsThread: true);
         };
         session.Keeper.Start();
+        session._auditing = context.RunAuditAsync(
+            report => session.ReportAsync(report, TimeSpan.FromSeconds(2)),
+            session._ending.Token
+        );
         await thread.InvokeAsync(new GatewaySampler(context.Recorder, thread.Loop, inner).Start).ConfigureAwait(false);
         await joining.AwaitAsync(thread, () => inner.Map is not null).ConfigureAwait(false);
         return session;
@@ -217,11 +224,20 @@ public sealed class ClientSession : IAsyncDisposable
                     },
                 SharedClient = Client,
                 Admin = admin,
+                Monitors = MonitorCalls.Of(Inner),
                 Name = name,
                 Identity = Principal,
                 Keys = keys,
                 RootCertificate = () => Identity?.Current?.Trust.Roots ?? [],
             }
+        );
+
+    /// <summary>Gives the monitors entries for the audit log, from any thread.</summary>
+    /// <returns>False if they have not confirmed that in time.</returns>
+    public Task<bool> ReportAsync(AuditReportRequest report, TimeSpan patience) =>
+        Thread.InvokeAsync(async () =>
+            Inner.Map?.Level < FormatLevel.Audit // there is no audit log yet
+            || await MonitorCalls.Of(Inner).TryCallAsync("AuditReport", report.ToByteArray(), patience) is not null
         );
 
     /// <summary>Adds how a gateway fares with the OSDs, on all its loops together.</summary>
@@ -297,6 +313,9 @@ public sealed class ClientSession : IAsyncDisposable
         {
             _isDisposed = true;
         }
+
+        await _ending.CancelAsync().ConfigureAwait(false);
+        await _auditing.ConfigureAwait(false);
 
         // Whoever has asked for a loop is told if it could not start.
         await ((Task)Task.WhenAll(_further)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

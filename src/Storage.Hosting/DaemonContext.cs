@@ -53,6 +53,20 @@ public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHo
     /// <summary>The newest lines of its process's log.</summary>
     public RecentLog RecentLog { get; init; } = new();
 
+    /// <summary>Takes its entries for the audit log.</summary>
+    public AuditSpool Audit { get; } = new(TimeProvider.System);
+
+    /// <summary>Sends the entries of <see cref="Audit"/> until the daemon ends.</summary>
+    /// <param name="send">Returns whether the monitors have taken a report.</param>
+    /// <param name="ending">The daemon ends.</param>
+    public async Task RunAuditAsync(Func<Rpc.Admin.AuditReportRequest, Task<bool>> send, CancellationToken ending)
+    {
+        if (await Audit.RunAsync(send, ending) is > 0 and var left)
+        {
+            Warn($"the monitors have not taken the last {left} entries for the audit log");
+        }
+    }
+
     /// <summary>Makes its way to others; on its loop.</summary>
     public TcpTransport NewTransport(
         ReactorLoop loop,
@@ -72,6 +86,11 @@ public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHo
         };
         var transport = new TcpTransport(loop, self, joining.Fsid, options);
         transport.Warning += WarnOfConnection;
+        if (self.Kind == EntityKind.Monitor)
+        {
+            transport.CallerRefused += (who, from, why) => Audit.AddRefusedLogin("daemon", who, from, why);
+        }
+
         transport.Foreign += joining.OnForeign;
         return transport;
     }

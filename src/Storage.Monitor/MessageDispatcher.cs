@@ -147,6 +147,9 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
                 _ = LinkReport.Decode(body);
                 parts.Reports.SubmitRepeated(session, type, body, FormatLevel.SickDisks);
                 break;
+            case MessageType.MonitorCall:
+                parts.SessionCalls.OnCall(session, body);
+                break;
             case MessageType.NewestEpoch:
                 parts.NewestEpoch.OnQuestion(session, body);
                 break;

@@ -118,6 +118,30 @@ public sealed class MonitorDaemon : IDisposable
         set => _parts.Status.Jobs = value;
     }
 
+    /// <summary>What this process has read in the pools, for health. Set on any thread.</summary>
+    public PoolContents Contents
+    {
+        get => _parts.Status.Contents;
+        set => _parts.Status.Contents = value;
+    }
+
+    /// <summary>Which receivers this process cannot reach, for health. Set on any thread.</summary>
+    public Notifications.DeliveryHealth Deliveries
+    {
+        get => _parts.Status.Deliveries;
+        set => _parts.Status.Deliveries = value;
+    }
+
+    /// <summary>What this monitor has to tell the receivers while there is no leader; else null. Read on any thread.
+    /// </summary>
+    public Notice? Alarm => _parts.Alarm.Raised;
+
+    /// <summary>Carries out <c>NotifyTest</c>; null where nothing sends messages.</summary>
+    public Notifications.ITestSender? TestSender { get; set; }
+
+    /// <summary>See <see cref="AdminTls.Refused"/>; told of a certificate that has ended.</summary>
+    public Action<string, string, string>? LoginRefused { get; set; }
+
     /// <summary>Reads the Raft log, listens, and takes part. Called on the loop.</summary>
     /// <exception cref="InvalidOperationException">The storage was not formatted, or the cluster has removed this
     /// monitor.</exception>
@@ -189,23 +213,19 @@ public sealed class MonitorDaemon : IDisposable
     public void Dispose() => Stop();
 
     /// <summary>What is wrong with the cluster, for the simulator's checks. This monitor must lead.</summary>
-    public IReadOnlyList<HealthFinding> Health() =>
-        HealthReport.Make(
-            State,
-            _context.Leader.Statistics,
-            _parts.Status.View(),
-            _context.Leader.Policy,
-            _context.Loop.Now
-        );
+    public Diagnosis Health() => _parts.Health.Diagnose();
 
-    /// <summary>Queues a change for which the admin API has no method; the simulator places PGs with it. This monitor
-    /// must lead.</summary>
+    /// <summary>Queues a change for which the admin API has no method; the simulator places PGs with it. It is dropped
+    /// unless this monitor leads. May be called from any thread.</summary>
     public void Request(MapChange change) =>
         _context.Loop.Post(
             state =>
             {
-                _context.Leader.Request((MapChange)state!);
-                _parts.Driver.SchedulePump();
+                if (IsLeader)
+                {
+                    _context.Leader.Request((MapChange)state!);
+                    _parts.Driver.SchedulePump();
+                }
             },
             change
         );
@@ -260,6 +280,11 @@ public sealed class MonitorDaemon : IDisposable
         page.Histogram("storage_raft_persist_seconds", "Synced writes of its log").Add(_parts.Disk.PersistLatency);
         page.Gauge("storage_mon_sick", "Whether it avoids leading because of its disk or links")
             .Add(_parts.Fitness.IsSick);
+        page.Counter("storage_audit_entries_total", "Entries that the audit log has taken").Add(State.Audit.Last);
+        page.Counter("storage_notices_total", "Beginnings and ends of causes that the receivers were meant to get")
+            .Add(new Notifications.Outbox(State.Records).Last);
+        page.Gauge("storage_notify_failing_receivers", "Receivers that have not taken this monitor's last message")
+            .Add(Deliveries.Problems.Count);
         page.Gauge("storage_mon_sessions", "Daemons and clients that are connected").Add(SessionCount);
     }
 
@@ -308,6 +333,8 @@ public sealed class MonitorDaemon : IDisposable
         SchedulePolicyTick();
         _context.Leader.Tick(_context.Loop.Now, _context.UnixMilliseconds);
         _context.Leader.Mutes.Tick(_parts.Status.View, _context.Loop.Now);
+        _parts.Announcer.Tick(_context.Loop.Now, _context.UnixMilliseconds);
+        _parts.Alarm.Tick();
         _parts.Membership.Tick();
         _parts.Disk.Tick();
         _parts.QuorumLinks.Tick();

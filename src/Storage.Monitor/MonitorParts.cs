@@ -1,9 +1,11 @@
 using Storage.Consensus;
 using Storage.Messaging.Links;
 using Storage.Monitor.Admin;
+using Storage.Monitor.Audit;
 using Storage.Monitor.Core;
 using Storage.Monitor.Disks;
 using Storage.Monitor.Gateways;
+using Storage.Monitor.Notifications;
 using Storage.Monitor.Orders;
 using Storage.Monitor.Quorum;
 using Storage.Monitor.Reports;
@@ -59,9 +61,19 @@ internal sealed class MonitorParts
             QuorumLinks
         );
         OsdRequests = new OsdRequests(context, Sessions);
-        Executor = new AdminExecutor(context, Driver, verbs);
+        var audit = new AuditRecorder(
+            context.Leader,
+            context.State,
+            () => context.Loop.Now,
+            () => context.UnixMilliseconds
+        );
+        Executor = new AdminExecutor(context, Driver, verbs, audit);
         AdminCalls = new AdminRouter(context, Roster, Peers, Driver, Executor, Status, random);
         NewestEpoch = new NewestEpochQuery(context, AdminCalls);
+        SessionCalls = new SessionCalls(AdminCalls);
+        Health = new HealthQueries(context.State, context.Leader, Status.View, () => context.Loop.Now);
+        Announcer = new Announcer(context.Leader, context.State, Health.Diagnose);
+        Alarm = new QuorumAlarm(context, Roster, Driver, Bulletins);
 
         Driver.MapChanged += Peers.Reconcile;
         Driver.MapChanged += Publisher.PublishMap;
@@ -69,7 +81,10 @@ internal sealed class MonitorParts
         Driver.LeaderFound += Reports.FlushHeld;
 
         MapLeader leader = context.Leader;
-        new AdminQueries(context.State, leader, Status.View, () => context.Loop.Now).AddTo(verbs);
+        Health.AddTo(verbs);
+        new NotifyVerbs(leader, context.State, () => Status.Deliveries).AddTo(verbs);
+        new AuditVerbs(leader, context.State, audit).AddTo(verbs);
+        new AdminQueries(context.State, leader, Health, Status.View, () => context.Loop.Now).AddTo(verbs);
         MapVerbs.AddTo(verbs, leader, () => context.Loop.Now, Status.View, random);
         new AuthorityVerbs(leader, () => Status.Mirrors).AddTo(verbs);
         new DaemonVerbs(leader).AddTo(verbs);
@@ -127,4 +142,12 @@ internal sealed class MonitorParts
     public AdminRouter AdminCalls { get; }
 
     public NewestEpochQuery NewestEpoch { get; }
+
+    public SessionCalls SessionCalls { get; }
+
+    public HealthQueries Health { get; }
+
+    public Announcer Announcer { get; }
+
+    public QuorumAlarm Alarm { get; }
 }

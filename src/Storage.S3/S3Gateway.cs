@@ -173,6 +173,10 @@ public sealed partial class S3Gateway
 
         _background.Meter.Add(context, outcome, began);
         _stack.Log.Add(context, outcome, began);
+        if (_options.Audit is { } audit && ChangeAudit.Of(context, outcome) is { } audited)
+        {
+            audit(audited);
+        }
     }
 
     // For answers with a document, which leave before their request's work returns.
@@ -218,7 +222,7 @@ public sealed partial class S3Gateway
 
         if (IamRequests.Is(context.Request))
         {
-            await ServeIamAsync(context);
+            await ServeIamAsync(context, outcome);
             return;
         }
 
@@ -239,6 +243,7 @@ public sealed partial class S3Gateway
             : key.Length == 0 ? S3Scope.Bucket
             : S3Scope.Key;
         S3Action action = OperationRouter.Find(context.Request, scope);
+        ChangeAudit.Note(outcome, caller, action, bucketName);
         using PayloadReader body = OpenBody(context.Request, authenticated, action);
         if (caller.IsAnonymous)
         {
@@ -248,7 +253,7 @@ public sealed partial class S3Gateway
         await _dispatcher.ServeAsync(new S3Call(action, context, caller, body, _lists, outcome).To(bucketName, key));
     }
 
-    private async Task ServeIamAsync(HttpContext context)
+    private async Task ServeIamAsync(HttpContext context, RequestOutcome outcome)
     {
         CancellationToken cancellation = context.RequestAborted;
         using var form = new MemoryStream();
@@ -272,7 +277,7 @@ public sealed partial class S3Gateway
             SignatureV4.TokenOf(context.Request),
             cancellation
         );
-        await _iam.HandleAsync(context, caller, body);
+        await _iam.HandleAsync(context, caller, body, outcome);
     }
 
     private (string Bucket, string Key) Target(HttpRequest request)

@@ -97,6 +97,9 @@ public sealed record S3Options
     /// <summary>How often the garbage is looked through. Default 10 minutes.</summary>
     public TimeSpan GarbageInterval { get; init; } = TimeSpan.FromMinutes(10);
 
+    /// <summary>Told, on any thread, of each request that the cluster's audit log has to have.</summary>
+    public Action<AuditedRequest>? Audit { get; init; }
+
     /// <summary>Asks how full the pools of buckets are, so that garbage goes before they run out of room. Without it
     /// the collector hurries only after a request was refused.</summary>
     public Func<CancellationToken, Task<IReadOnlyList<Objects.PoolFill>>>? ReadPoolFills { get; init; }

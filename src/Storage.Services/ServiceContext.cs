@@ -10,6 +10,8 @@ namespace Storage.Services;
 /// the simulator. Everything is used on the client's event loop, unless it says otherwise.</summary>
 public sealed class ServiceContext
 {
+    private DataHealthReader? _health;
+
     /// <summary>The volumes, with the client, the clock and the randomness of the loop.</summary>
     public required VolumeStore Store { get; init; }
 
@@ -18,6 +20,9 @@ public sealed class ServiceContext
 
     /// <summary>Gives the monitors' admin API; usable on any thread.</summary>
     public required Func<MonitorClient> Admin { get; init; }
+
+    /// <summary>Calls the monitors over the client's own session; null where the cluster has none.</summary>
+    public MonitorCalls? Monitors { get; init; }
 
     /// <summary>How others see this process, as in <c>nbd.0 at node1</c>.</summary>
     public required string Name { get; init; }
@@ -61,4 +66,8 @@ public sealed class ServiceContext
 
     /// <summary>Decides what callers may do.</summary>
     public CallerRights Rights => field ??= new(Store);
+
+    /// <summary>Tells how volumes and buckets are; null without <see cref="Monitors"/>.</summary>
+    public async Task<Monitor.Status.DataHealth?> ReadHealthAsync() =>
+        Monitors is null ? null : await (_health ??= new DataHealthReader(Monitors, Time)).ReadAsync();
 }

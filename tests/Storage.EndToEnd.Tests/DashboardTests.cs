@@ -16,13 +16,13 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
     // Each with what it shows once osd.1 is dead.
     private static readonly (string Path, string Shows)[] s_pages =
     [
-        ("/", "1 osd down"),
+        ("/", "is down since"),
         ("/alerts", "OSD_DOWN"),
         ("/machines", "osd.1 down, in"),
         ("/osds", "down, in"),
         ("/osd?id=1", "down, in"),
         ("/pgs", "undersized"),
-        ("/pools", "1 osd down"),
+        ("/pools", "degraded"),
         ("/pool?name=volumes", "Heat"),
         ("/pg?id=1.0", "osd.1, for a copy"),
         ("/volumes", "demo"),
@@ -41,6 +41,8 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/s3-users", "demo"),
         ("/settings", "osd_max_backfills"),
         ("/log", "storage daemon kill osd.1"),
+        ("/audit", "daemon kill osd.1"),
+        ("/notifications", "Nobody is told"),
         ("/faults", "stopped"),
     ];
 

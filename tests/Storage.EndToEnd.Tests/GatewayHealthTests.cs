@@ -16,7 +16,11 @@ public sealed class GatewayHealthTests(ClusterFixture cluster)
         await cluster.KillAsync("nbd.0");
         await cluster.WaitAsync("the warning", async () => (await TextAsync("health")).Contains("gateway"));
 
-        Assert.Equal("HEALTH_WARN 1 of 1 nbd gateway down", (await TextAsync("health")).Trim());
+        Assert.Matches(
+            @"^HEALTH_WARN gateway nbd\.\S+ is down since \d\d:\d\d UTC\n"
+                + @" +what to do: .*\n +1 of 1 nbd gateway down\n$",
+            await TextAsync("health")
+        );
         Assert.Contains($"1 down ({nbd})", await TextAsync("status"));
         Assert.Contains($"gateway {nbd} is down", (await cluster.StorageAsync("upgrade", "status")).Expect().Error);
         using JsonDocument status = await cluster.JsonAsync("status");

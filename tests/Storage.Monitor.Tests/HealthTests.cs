@@ -40,6 +40,7 @@ public sealed class HealthTests
             { "PG_PLACEMENT", "pool 'p' has 4 pgs with too many copies on one host" },
             { "POOL_FAILURE_DOMAIN", "pool 'cold' (2+1) has too many shards on one host" },
             { "HOST_LOSS_NO_ROOM", "would be 96 % full" },
+            { "NOTIFY_FAILING", "receiver ops: it answers 404" },
             { "JOB_FAILED", "job 1-a: no room" },
             { "PROTECTION_LAPSED", "volume vm1: it gets no backups" },
             { "SCHEDULE_MISSED", "schedule nightly was due" },
@@ -100,6 +101,16 @@ public sealed class HealthTests
         Assert.True(finding.Summary.Length > 5 && finding.Count > 0);
         Assert.Contains(finding.Detail, line => line.Contains(detail, StringComparison.Ordinal));
         Assert.Matches(@"^what to do: \S.{8,}", finding.Detail[^1]);
+
+        Diagnosis health = Diagnosis.Make(
+            _core.State,
+            _core.Leader.Statistics,
+            _quorum,
+            _core.Leader.Policy,
+            _core.Now
+        );
+        Assert.Equal(Findings().Select(found => found.Code).Order(), health.Checks.Select(found => found.Code).Order());
+        Assert.StartsWith(health.Causes[0].What, health.Headline, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -308,6 +319,12 @@ public sealed class HealthTests
                     {
                         UncountedBuckets = _quorum.UncountedBuckets.With(names, TimeSpan.FromMinutes(minute)),
                     };
+            case "NOTIFY_FAILING":
+                _quorum = _quorum with
+                {
+                    Deliveries = new(Notifications.DeliveryHealth.None.Problems.Add("ops", ("it answers 404", 4))),
+                };
+                break;
             case "JOB_FAILED":
                 _quorum = _quorum with { Jobs = new JobHealth([], ["job 1-a: no room"]) };
                 break;

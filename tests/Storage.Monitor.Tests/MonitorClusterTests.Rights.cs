@@ -8,12 +8,12 @@ namespace Storage.Monitor.Tests;
 public sealed partial class MonitorClusterTests
 {
     private const string ForAll = "Ready NodeJoin";
-    private const string ForKnown = $"{ForAll} MonStatus AuthRenew AuthorityConfirm";
+    private const string ForKnown = $"{ForAll} MonStatus AuthRenew AuthorityConfirm DataHealth AuditReport";
     private const string Looks =
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
         + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat AuthorityStatus ClusterFigures "
-        + "PoolTrashList";
+        + "PoolTrashList NotifyList";
     private const string Volumes =
         "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
     private const string Data = $"{Volumes} VolumeRelease NamespaceRetire";
@@ -27,7 +27,7 @@ public sealed partial class MonitorClusterTests
     private const string Trusts =
         "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
         + "TokenCreate TokenRemove AuthPassword LogNote AuthorityBegin AuthoritySwitch AuthorityFinish "
-        + "AuthorityCancel";
+        + "AuthorityCancel AuditList NotifyAdd NotifyRemove NotifyTest";
 
     // A method that is added to admin.proto fails this until it stands in one of the lists.
     [Theory]

@@ -133,7 +133,8 @@ internal sealed class TierHarness
             Map,
             Core.Leader.Statistics,
             [.. Core.Leader.Statistics.Views(Map, Core.Now, Core.Leader.Policy.StaleAfter)],
-            Core.Leader.Policy
+            Core.Leader.Policy,
+            PoolContents.None
         );
 
     public Rpc.Admin.PoolInfo Listed(string name = "vms") =>

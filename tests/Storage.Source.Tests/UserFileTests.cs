@@ -19,6 +19,7 @@ public sealed partial class UserFileTests
         "src/Storage.Cli/Commands/ProfileCache.cs",
         "src/Storage.Csi/Node/Host/",
         "src/Storage.Daemons/Monitors/ClusterObserver.cs",
+        "src/Storage.Daemons/Monitors/QuorumCalls.cs",
         "src/Storage.Hosting/Flight/",
         "src/Storage.Hosting/Incidents/LogExcerpt.cs",
         "src/Storage.Hosting/LogTrimmer.cs",

@@ -57,7 +57,7 @@ public static class ApiServer
         });
 
         WebApplication server = builder.Build();
-        server.Use(new CallerCheck(options.Recognize).InvokeAsync);
+        server.Use(new CallerCheck(options.Recognize, recorder.Audit).InvokeAsync);
         server.Use(JsonRequestCheck.InvokeAsync);
         server.MapGrpcReflectionService();
         ApiDocuments.Map(server);

@@ -1,13 +1,15 @@
 using Microsoft.AspNetCore.Http;
 using Storage.Api.Description;
 using Storage.Cluster;
+using Storage.Rpc.Admin;
 using Storage.Services;
 
 namespace Storage.Api.Hosting;
 
 /// <summary>Finds out who sent a request, and refuses it before its body is read if nobody did.</summary>
 /// <param name="recognize">Gives the sender, or null.</param>
-internal sealed class CallerCheck(Func<HttpContext, Principal?> recognize)
+/// <param name="audit">Takes an entry for each request without a sender.</param>
+internal sealed class CallerCheck(Func<HttpContext, Principal?> recognize, Action<AuditEntry> audit)
 {
     public Task InvokeAsync(HttpContext call, RequestDelegate next)
     {
@@ -28,6 +30,16 @@ internal sealed class CallerCheck(Func<HttpContext, Principal?> recognize)
 
         if (recognize(call) is not { } who)
         {
+            audit(
+                new AuditEntry
+                {
+                    Face = "api",
+                    Action = AuditText.Login,
+                    From = AuditText.AddressOf(call.Connection.RemoteIpAddress),
+                    Result = AuditResults.Refused,
+                    Reason = "it has shown no valid certificate",
+                }
+            );
             return ApiErrors.RefuseAsync(
                 call,
                 ErrorCode.Unauthenticated,

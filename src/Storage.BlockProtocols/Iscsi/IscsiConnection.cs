@@ -26,7 +26,6 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
     private IByteStream _stream = null!;
     private PduReader _reader = null!;
     private PduWriter _writer = null!;
-    private EndPoint? _remote;
     private ILoopTimer? _deadline;
     private LoginPhase? _login; // null from the full feature phase on
     private TextExchange? _text;
@@ -44,6 +43,8 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
     private bool _isEnding; // nothing more is read
     private bool _isClosed;
     private bool _saidGoodbye;
+
+    public EndPoint? Remote { get; private set; }
 
     public IscsiConnection(IscsiServer server)
     {
@@ -70,7 +71,7 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
 
     public void OnConnected(IByteStream stream)
     {
-        (_stream, _remote) = (stream, stream.RemoteEndPoint);
+        (_stream, Remote) = (stream, stream.RemoteEndPoint);
         (_reader, _writer) = (new PduReader(stream, this), new PduWriter(stream, _window));
         _login = new LoginPhase(this, _writer);
         LimitLogin(TimeSpan.Zero);
@@ -127,7 +128,7 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
         _gone.Cancel();
         _segment?.Release();
         _segment = null;
-        _server.Remove(this, _remote, _problem);
+        _server.Remove(this, Remote, _problem);
         Start(ReleaseAsync());
     }
 
@@ -195,7 +196,7 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
         cancellation.ThrowIfCancellationRequested();
         _server.Sessions.Add(target, host, nexus, this);
         _nexus = (target, nexus);
-        var initiator = Initiator.At(_remote, _server.Options.HostNames);
+        var initiator = Initiator.At(Remote, _server.Options.HostNames);
         _session = await _server.Targets.OpenAsync(target, host, nexus, initiator, cancellation);
         _session.Revoked += Fail;
         _session.Failed += Abandon;

@@ -44,6 +44,9 @@ public sealed class IscsiServer : IDisposable
     /// <summary>Told why a connection has ended, when that was not in good order; on its loop.</summary>
     public event Action<EndPoint?, string>? ConnectionFailed;
 
+    /// <summary>Told of each client that is not let in: whom it claims to be, where it is, and why.</summary>
+    public event Action<string, EndPoint?, string>? LoginRefused;
+
     /// <summary>The first address at which it listens.</summary>
     public EndPoint LocalEndPoint => _listeners[0].LocalEndPoint;
 
@@ -120,6 +123,9 @@ public sealed class IscsiServer : IDisposable
             Interlocked.Add(ref _first._unsolicitedBytes, bytes);
         }
     }
+
+    internal void ReportRefusal(string who, EndPoint? remote, string why) =>
+        _first.LoginRefused?.Invoke(who, remote, why);
 
     internal void Remove(IscsiConnection connection, EndPoint? remote, string? problem)
     {

@@ -112,9 +112,10 @@ internal sealed partial class NbdConnection
         switch (option)
         {
             case NbdOption.ExportName when NeedsTls:
-                Fail("it asks for an export without TLS");
+                Fail(ReportIfRefusal(new NotAllowedException("it asks for an export without TLS")));
                 break;
             case not (NbdOption.StartTls or NbdOption.Abort) when NeedsTls:
+                _server.ReportRefusal("", _remote, "it does not use TLS");
                 Refuse(option, NbdOptionReply.TlsRequired, "this server needs TLS and an identity (nbds://)");
                 break;
             case NbdOption.ExportName when !_extended:
@@ -207,7 +208,7 @@ internal sealed partial class NbdConnection
             catch (Exception exception)
                 when (exception is IOException or MalformedDataException or ObjectDisposedException)
             {
-                Fail(exception.Message);
+                Fail(ReportIfRefusal(exception));
                 return;
             }
 #pragma warning disable CA1031 // logged, and the other clients are served on
@@ -313,7 +314,7 @@ internal sealed partial class NbdConnection
         }
         catch (Exception exception) when (exception is IOException or MalformedDataException)
         {
-            Refuse(option, NbdOptionReply.Policy, exception.Message);
+            Refuse(option, NbdOptionReply.Policy, ReportIfRefusal(exception));
             return;
         }
 

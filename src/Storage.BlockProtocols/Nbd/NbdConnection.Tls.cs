@@ -47,7 +47,27 @@ internal sealed partial class NbdConnection
         _principal = Guard!.Recognize(stream);
         if (stream.Peer?.JudgeTime(TimeProvider.System.GetUtcNow()) is { } ended)
         {
+            _server.ReportRefusal(stream.Peer.Principal.Name, _remote, ended);
             Fail(ended);
         }
+    }
+
+    private void ReportTlsFailure(IByteStream stream)
+    {
+        if (_principal is null && stream is TlsStream { Failure: { } failure })
+        {
+            _server.ReportRefusal("", _remote, $"TLS has failed: {failure}");
+        }
+    }
+
+    // Returns the failure's text.
+    private string ReportIfRefusal(Exception failure)
+    {
+        if (failure is NotAllowedException)
+        {
+            _server.ReportRefusal(_principal?.Name ?? "", _remote, failure.Message);
+        }
+
+        return failure.Message;
     }
 }

@@ -146,6 +146,7 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
         _memory.Close();
         ReleaseSessionIfIdle();
         _handingOver?.TrySetResult(null);
+        ReportTlsFailure(stream);
         _server.Remove(this, _remote, _problem ?? (stream as TlsStream)?.Failure);
     }
 

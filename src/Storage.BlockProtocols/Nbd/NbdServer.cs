@@ -88,6 +88,9 @@ public sealed class NbdServer : IDisposable
     /// <summary>Told why a connection ended, when it was not in good order; on the connection's loop.</summary>
     public event Action<EndPoint?, string>? ConnectionFailed;
 
+    /// <summary>Told of each client that is not let in: whom it claims to be, where it is, and why.</summary>
+    public event Action<string, EndPoint?, string>? LoginRefused;
+
     /// <summary>Where it listens.</summary>
     public EndPoint LocalEndPoint => _listeners[0].LocalEndPoint;
 
@@ -234,6 +237,9 @@ public sealed class NbdServer : IDisposable
         Failures++;
         Report(null, $"{what} has failed, and its clients are disconnected: {failure}");
     }
+
+    internal void ReportRefusal(string who, EndPoint? remote, string why) =>
+        (_first ?? this).LoginRefused?.Invoke(who, remote, why);
 
     private void Report(EndPoint? remote, string problem) => (_first ?? this).ConnectionFailed?.Invoke(remote, problem);
 

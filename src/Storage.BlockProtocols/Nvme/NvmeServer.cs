@@ -44,6 +44,9 @@ public sealed class NvmeServer : IDisposable
     /// <summary>Told why a connection was refused or has ended, when it was not in good order.</summary>
     public event Action<EndPoint?, string>? ConnectionFailed;
 
+    /// <summary>Told of each client that is not let in: whom it claims to be, where it is, and why.</summary>
+    public event Action<string, EndPoint?, string>? LoginRefused;
+
     /// <summary>Connections at the moment.</summary>
     public int Connections => _connections.Count;
 
@@ -115,6 +118,9 @@ public sealed class NvmeServer : IDisposable
     internal NvmeServer On(GatewayLoop loop) => _loops.On(loop);
 
     internal void Remove(NvmeConnection connection) => _connections.Remove(connection);
+
+    internal void ReportRefusal(string who, EndPoint? remote, string why) =>
+        _first.LoginRefused?.Invoke(who, remote, why);
 
     internal void Report(EndPoint? remote, string problem) => _first.ConnectionFailed?.Invoke(remote, problem);
 

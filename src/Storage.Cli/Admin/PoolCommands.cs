@@ -181,7 +181,8 @@ internal static class PoolCommands
                         ">OBJECTS",
                         ">STORED",
                         ">USED",
-                        ">AVAIL"
+                        ">AVAIL",
+                        "HEALTH"
                     );
                     foreach (PoolInfo pool in reply.Pools)
                     {
@@ -197,7 +198,8 @@ internal static class PoolCommands
                             Amount.Count(pool.Objects),
                             Amount.Bytes(pool.StoredBytes),
                             Amount.Bytes(pool.UsedBytes),
-                            Amount.Bytes(pool.AvailableBytes)
+                            Amount.Bytes(pool.AvailableBytes),
+                            pool.Health
                         );
                     }
 

@@ -82,7 +82,7 @@ internal static class StatusCommands
         var detail = new Option<bool>("--detail") { Description = "List each affected daemon, PG or pool." };
         var verb = new Verb(
             "health",
-            "Health checks. Exit code 0 unless the cluster cannot be asked.",
+            "What is wrong, who suffers, and what to do. Exit code 0 unless the cluster cannot be asked.",
             "storage health",
             "storage health --detail"
         )
@@ -106,27 +106,23 @@ internal static class StatusCommands
                 run.Print(reply, console =>
                 {
                     console.Write(HealthText(reply.Status));
-                    string known = string.Join(
-                        "; ",
-                        reply.Checks.Where(check => !check.Muted).Select(check => check.Summary)
-                    );
-                    string muted = string.Join(
-                        ", ",
-                        reply.Checks.Where(check => check.Muted).Select(check => check.Code)
-                    );
-                    console.WriteLine(
-                        (reply.Checks.Count > 0 ? " " + known : "") + (muted.Length > 0 ? $" (muted: {muted})" : "")
-                    );
-                    foreach (HealthCheck check in run.Get(detail) ? reply.Checks : [])
+                    console.WriteLine(HealthLines.First(reply));
+                    foreach (string line in HealthLines.Rest(reply, LinesOf, reply.Headline))
                     {
-                        console.WriteLine(CheckLine(check));
-                        foreach (string line in DetailOf(check, reply))
-                        {
-                            console.WriteLine("    " + line);
-                        }
-
-                        console.WriteLine($"    manual: {EntryOf(check)}");
+                        console.WriteLine(line);
                     }
+
+                    IEnumerable<string> LinesOf(HealthCheck check) =>
+                        run.Get(detail)
+                            ?
+                            [
+                                CheckLine(check),
+                                .. DetailOf(check, reply)
+                                    .Append($"manual: {EntryOf(check)}")
+                                    .Select(line => "    " + line),
+                            ]
+                        : check.Muted || reply.Causes.Count == 0 ? []
+                        : [check.Summary];
                 });
             }
         );
@@ -268,9 +264,13 @@ internal static class StatusCommands
         console.Write("    health: ");
         console.Write(HealthText(status.Health));
         console.WriteLine();
-        foreach (HealthCheck check in status.Checks)
+        foreach (
+            string line in HealthLines.Rest(status.ToHealth(), check =>
+                [check.Summary + (check.Muted ? " (muted)" : "")]
+            )
+        )
         {
-            console.WriteLine($"            {check.Summary}{(check.Muted ? " (muted)" : "")}");
+            console.WriteLine("            " + line);
         }
 
         console.WriteLine();

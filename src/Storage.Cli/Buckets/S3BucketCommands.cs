@@ -43,7 +43,7 @@ internal static class S3BucketCommands
                 );
                 run.Print(buckets, console =>
                 {
-                    Table table = Terminal.Table("NAME", "OWNER", "CREATED", "POOL", "TIER");
+                    Table table = Terminal.Table("NAME", "OWNER", "CREATED", "POOL", "TIER", "HEALTH");
                     foreach (BucketInfo bucket in buckets)
                     {
                         table.Row(
@@ -51,7 +51,8 @@ internal static class S3BucketCommands
                             bucket.Owner,
                             bucket.Created,
                             bucket.HasPool ? bucket.Pool : "-",
-                            TierOf(bucket)
+                            TierOf(bucket),
+                            bucket.Health
                         );
                     }
 

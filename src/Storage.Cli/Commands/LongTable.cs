@@ -13,13 +13,16 @@ internal sealed class LongTable(params string[] columns)
 
     private readonly List<string[]> _rows = [];
 
+    /// <summary>Whether the last column has long texts, to whose length no other line may be padded.</summary>
+    public bool IsPlain { get; init; }
+
     /// <summary>Adds a row with a cell for each column.</summary>
     public void Row(params object[] cells) =>
         _rows.Add(Array.ConvertAll(cells, cell => cell as string ?? FormattableString.Invariant($"{cell}")));
 
     public void Print(IAnsiConsole console)
     {
-        if (_rows.Count <= MostStyledRows)
+        if (_rows.Count <= MostStyledRows && !IsPlain)
         {
             Table table = Terminal.Table(columns);
             _rows.ForEach(row => table.Row([.. row]));

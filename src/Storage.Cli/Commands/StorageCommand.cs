@@ -23,6 +23,8 @@ internal static class StorageCommand
         ("status", StatusCommands.Status),
         ("health", StatusCommands.Health),
         ("log", StatusCommands.Log),
+        ("audit", AuditCommands.Build),
+        ("notify", NotifyCommands.Build),
         ("rehearse", RehearseCommand.Build),
         ("df", SpaceCommands.Build),
         ("target", Targets.TargetCommands.Build),

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Storage.Client;
 using Storage.Rpc;
+using Storage.Rpc.Admin;
 using Storage.Services;
 using Storage.Wire;
 
@@ -42,16 +43,30 @@ internal sealed class Verb : Command
                 using var invocation = new Invocation(parsed);
                 try
                 {
-                    return await action(invocation, cancellation).ConfigureAwait(false);
+                    int code = await action(invocation, cancellation).ConfigureAwait(false);
+                    await CommandAudit.ReportAsync(
+                        parsed,
+                        invocation,
+                        code == 0 ? AuditResults.Ok : AuditResults.Failed
+                    );
+                    return code;
                 }
                 catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
                 {
+                    await CommandAudit.ReportAsync(parsed, invocation, AuditResults.Failed, "it was interrupted");
                     return 130;
                 }
                 catch (Exception e) when (Failures.Describe(e) is { } text)
                 {
                     text += Failures.NameRights(e, invocation.Session?.Principal, invocation.Session?.Inner.Map);
                     await Console.Error.WriteLineAsync($"storage: {text}").ConfigureAwait(false);
+                    bool isRefused = ServiceException.CodeOf(e) == ErrorCode.NotPermitted;
+                    await CommandAudit.ReportAsync(
+                        parsed,
+                        invocation,
+                        isRefused ? AuditResults.Refused : AuditResults.Failed,
+                        text
+                    );
                     return Failure;
                 }
             }

@@ -29,7 +29,8 @@ internal static class FaultRunCommand
         };
         var strict = new Option<bool>("--strict")
         {
-            Description = "Fail also if a client waited longer than the scenario expects.",
+            Description =
+                "Fail also if a client waited longer, or health said something else, than the scenario expects.",
         };
         return new Verb(
             "run",

@@ -67,6 +67,11 @@ internal static class ReportText
                     + $"read back"
             )
         );
+        foreach (string line in report.Headlines)
+        {
+            console.WriteLine($"  health said: {line}");
+        }
+
         foreach (string line in report.Health)
         {
             console.WriteLine($"  health: {line}");

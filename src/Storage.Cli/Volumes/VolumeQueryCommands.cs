@@ -82,7 +82,7 @@ internal static class VolumeQueryCommands
 
     private static LongTable Show(Volume[] volumes)
     {
-        var table = new LongTable("NAME", ">SIZE", ">OBJECT", "CREATED", "ID", ">CLIENTS");
+        var table = new LongTable("NAME", ">SIZE", ">OBJECT", "CREATED", "ID", ">CLIENTS", "HEALTH");
         foreach (Volume volume in volumes)
         {
             table.Row(
@@ -91,7 +91,8 @@ internal static class VolumeQueryCommands
                 Amount.Bytes(volume.ObjectSize),
                 volume.Created,
                 volume.Id,
-                volume.Openers.Sum(opener => opener.ClientCount)
+                volume.Openers.Sum(opener => opener.ClientCount),
+                volume.Health
             );
         }
 
@@ -106,6 +107,7 @@ internal static class VolumeQueryCommands
         yield return $"  object size:  {Amount.Bytes(volume.ObjectSize)}, at most {Amount.Count(volume.ObjectCount)} "
             + "objects";
         yield return $"  pool:         {volume.Pool} (id {volume.PoolId})";
+        yield return $"  health:       {volume.Health}";
         if (volume.Tiers.Count > 0)
         {
             yield return "  stored:       "

@@ -113,6 +113,17 @@ public static class HealthCodes
             "Let all nodes follow the same time servers, for example with `chrony`."
         );
 
+    public static HealthCode NotifyFailing { get; } =
+        Warning(
+            "NOTIFY_FAILING",
+            Monitors,
+            """
+            A [receiver](../operate/monitoring.md#notifications) or the syslog server has not taken a message in four
+            tries. The monitors keep the message, and go on trying.
+            """,
+            "The details say why. Repair the receiver, or change it with `storage notify add NAME --replace`."
+        );
+
     public static HealthCode OsdDown { get; } =
         Warning(
             "OSD_DOWN",

@@ -328,6 +328,15 @@ public static class KnownSettings
             "Any client can send these headers."
         );
 
+    public static Setting<Uri?> AuditSyslog { get; } =
+        Declare(
+            "audit_syslog_address",
+            SyslogServer(),
+            "",
+            "the server to which the monitors send the [audit log](../operate/security.md#the-audit-log)",
+            "The monitors keep only the newest entries themselves."
+        );
+
     public static Setting<double> MaxMisplacedRatio { get; } =
         Declare(
             "target_max_misplaced_ratio",

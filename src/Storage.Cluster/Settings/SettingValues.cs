@@ -112,6 +112,18 @@ internal static class SettingValues
             text => TrustedProxies.Parse(text) is { } proxies ? (true, proxies) : default
         );
 
+    public static SettingValues<Uri?> SyslogServer() =>
+        new(
+            "",
+            "udp, tcp or tls://HOST:PORT",
+            "is a server with its port, as tcp://192.0.2.7:514, udp://… or tls://…",
+            text =>
+                Uri.TryCreate(text, UriKind.Absolute, out Uri? server)
+                && server is { Scheme: "udp" or "tcp" or "tls", Port: > 0, PathAndQuery: "/", UserInfo: "" }
+                    ? (true, server)
+                    : default
+        );
+
     private static bool AreClasses(string text)
     {
         var names = new HashSet<string>(StringComparer.Ordinal);

@@ -9,4 +9,7 @@ public readonly record struct AdminRequest(string Method, ReadOnlyMemory<byte> B
 {
     /// <summary>The metadata that carries <see cref="Id"/>: 16 bytes.</summary>
     public const string IdHeader = "storage-request-id-bin";
+
+    /// <summary>The caller's IP address, for the audit log; null inside a monitor's process.</summary>
+    public string? From { get; init; }
 }

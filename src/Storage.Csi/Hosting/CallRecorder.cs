@@ -4,12 +4,14 @@ using Google.Protobuf.Reflection;
 using Grpc.Core.Interceptors;
 using Microsoft.Extensions.Logging;
 using Storage.Reactor.Metrics;
+using AuditEntry = Storage.Rpc.Admin.AuditEntry;
+using AuditResults = Storage.Rpc.Admin.AuditResults;
 
 namespace Storage.Csi.Hosting;
 
 /// <summary>Stands before every method: gives its failure a status, counts it, and logs it unless it only reads.
 /// </summary>
-internal sealed class CallRecorder(ILogger log) : Interceptor
+internal sealed class CallRecorder(ILogger log, Action<AuditEntry> audit) : Interceptor
 {
     // Requests hold secrets too, so only these fields reach the log.
     private static readonly string[] s_subjects =
@@ -111,6 +113,25 @@ internal sealed class CallRecorder(ILogger log) : Interceptor
 
         bool isFault = status.StatusCode == StatusCode.Internal;
         bool isRead = s_reads.Any(word => method.Contains(word, StringComparison.Ordinal));
+
+        // A node's calls only mount what the controller has attached.
+        if (!isRead && !method.StartsWith("Node", StringComparison.Ordinal))
+        {
+            audit(
+                new AuditEntry
+                {
+                    Face = "csi",
+                    Action = method,
+                    Subject = SubjectOf(request),
+                    Result =
+                        failure is null ? AuditResults.Ok
+                        : status.StatusCode == StatusCode.PermissionDenied ? AuditResults.Refused
+                        : AuditResults.Failed,
+                    Reason = status.Detail,
+                }
+            );
+        }
+
         LogLevel level =
             isFault ? LogLevel.Error
             : isRead ? LogLevel.Debug

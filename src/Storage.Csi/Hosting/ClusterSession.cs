@@ -16,6 +16,8 @@ internal sealed class ClusterSession : ICsiCluster, IAsyncDisposable
 
     private readonly ILogger _log;
     private readonly TaskCompletionSource<string> _lost = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly CancellationTokenSource _ending = new();
+    private Task<int> _auditing = null!;
     private ClientSession _session = null!;
     private MapAdmin _admin = null!;
     private ClusterServices _services = null!;
@@ -26,6 +28,9 @@ internal sealed class ClusterSession : ICsiCluster, IAsyncDisposable
     /// <summary>Completes with the reason when the client can never work again, so that the process has to end.
     /// </summary>
     public Task<string> Lost => _lost.Task;
+
+    /// <summary>Takes the entries for the cluster's audit log.</summary>
+    public AuditSpool Audit { get; } = new(TimeProvider.System);
 
     /// <summary>Starts the client, and does not wait for a monitor.</summary>
     /// <exception cref="OperatorException">The folder describes no cluster.</exception>
@@ -44,6 +49,7 @@ internal sealed class ClusterSession : ICsiCluster, IAsyncDisposable
             () => self._admin.Client,
             waiting => log.LogInformation("{Waiting}", waiting)
         );
+        self._auditing = self.Audit.RunAsync(report => self._session.ReportAsync(report, s_probe), self._ending.Token);
         return self;
     }
 
@@ -102,6 +108,13 @@ internal sealed class ClusterSession : ICsiCluster, IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        await _ending.CancelAsync();
+        if (!Lost.IsCompleted && await _auditing is > 0 and var left)
+        {
+            _log.LogWarning("the monitors have not taken the last {Count} entries for the audit log", left);
+        }
+
+        _ending.Dispose();
         _admin.Dispose();
         await _session.DisposeAsync();
     }

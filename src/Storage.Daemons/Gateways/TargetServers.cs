@@ -6,6 +6,7 @@ using Storage.Iscsi;
 using Storage.Nvme;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
+using Storage.Rpc.Admin;
 
 namespace Storage.Daemons.Gateways;
 
@@ -26,6 +27,8 @@ internal sealed class TargetServers : IDisposable
         {
             _iscsi = new IscsiServer(loop, targets, new IscsiOptions { HostNames = hostNames });
             _iscsi.ConnectionFailed += (remote, problem) => Warn(context, "iSCSI", remote, problem);
+            _iscsi.LoginRefused += (who, remote, why) =>
+                context.Audit.AddRefusedLogin("iscsi", who, AuditText.AddressOf(remote), why);
             _iscsiPort = new(context, "iSCSI", plan.Iscsi, endPoint => _iscsi.Listen(endPoint));
         }
 
@@ -33,6 +36,8 @@ internal sealed class TargetServers : IDisposable
         {
             _nvme = new NvmeServer(loop, targets, new NvmeOptions { HostNames = hostNames });
             _nvme.ConnectionFailed += (remote, problem) => Warn(context, "NVMe/TCP", remote, problem);
+            _nvme.LoginRefused += (who, remote, why) =>
+                context.Audit.AddRefusedLogin("nvme", who, AuditText.AddressOf(remote), why);
             _nvmePort = new(context, "NVMe/TCP", plan.Nvme, endPoint => _nvme.Listen(endPoint));
             _discoveryPort = plan.NvmeDiscovery is null
                 ? null

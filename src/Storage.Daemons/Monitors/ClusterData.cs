@@ -80,6 +80,17 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
             })
         );
 
+    /// <summary>Counts the volumes of each pool that answers, by their names alone.</summary>
+    internal async Task<Dictionary<long, int>> CountVolumesAsync(CancellationToken cancellation)
+    {
+        using var round = new PoolRound(NewStore());
+        List<Tuple<long, int>> counts = await round.EachAsync<Tuple<long, int>>(
+            client.Map!.VisiblePools.Where(VolumeName.MayHoldVolumes),
+            async pool => new(pool.Id, (await round.Store.ListAsync(pool.Name, cancellation)).Count)
+        );
+        return counts.ToDictionary(count => count.Item1, count => count.Item2);
+    }
+
     /// <summary>The last census, or a new one if so much time has passed that counting takes a hundredth of
     /// it.</summary>
     internal async Task<Census> CountAsync(CancellationToken cancellation)

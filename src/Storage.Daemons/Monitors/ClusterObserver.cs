@@ -36,6 +36,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     private readonly string _file = Path.Combine(folder, "history.json");
     private Task _chores = Task.CompletedTask;
     private Task<MonitorDataClient>? _client;
+    private Courier? _courier;
     private long _closedBefore;
     private long _reconciledAt = Stopwatch.GetTimestamp();
     private volatile bool _wantsCensus;
@@ -79,7 +80,10 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             Monitors = [.. Map.Monitors.Select(MonitorEntry.Of)],
         };
 
-    internal void Start() =>
+    internal void Start()
+    {
+        var contents = new ContentSurvey(this, daemon);
+        daemon.TestSender = _courier = new Courier(this, daemon);
         _chores = Task.WhenAll(
             RepeatAsync("the history", s_look, LookAsync, Load),
             RepeatAsync("the history's file", TimeSpan.FromMinutes(10), _ => Task.Run(Save, CancellationToken.None)),
@@ -89,8 +93,13 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the protection of volumes", TimeSpan.FromSeconds(15), SurveyProtectionAsync),
             RepeatAsync("the tier preferences", TimeSpan.FromSeconds(10), ReconcileWishesAsync),
             RepeatAsync("the inventory of lost data", s_look, TakeInventoryAsync),
-            RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
+            RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync),
+            RepeatAsync("the count of volumes", TimeSpan.FromSeconds(15), contents.CountVolumesAsync),
+            RepeatAsync("the names of damaged data", s_look, contents.NameDamageAsync),
+            RepeatAsync("the delivery of messages", TimeSpan.FromSeconds(1), _courier.TickAsync),
+            context.RunAuditAsync(ReportAsync, _ending.Token)
         );
+    }
 
     /// <summary>Calls the admin API as <see cref="Admin"/> does, but with the rights of an identity.</summary>
     public MonitorClient AdminAs(Principal caller, Interceptor interceptor) =>
@@ -168,6 +177,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     {
         await _ending.CancelAsync();
         await _chores;
+        await (_courier?.DisposeAsync() ?? default);
         await TryAsync("the history's file", _ => Task.Run(Save, CancellationToken.None));
         if (_client is { IsCompletedSuccessfully: true } open)
         {
@@ -185,6 +195,20 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         }
 
         return await MonitorDataClient.OpenAsync(context, Cluster);
+    }
+
+    private async Task<bool> ReportAsync(AuditReportRequest report)
+    {
+        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(2));
+        try
+        {
+            await Admin.AuditReportAsync(report, cancellationToken: patience.Token);
+            return true;
+        }
+        catch (Exception e) when (e is RpcException or OperationCanceledException)
+        {
+            return daemon.Map?.Level < FormatLevel.Audit; // an older leader has no audit log
+        }
     }
 
     private async Task LookAsync(CancellationToken cancellation)

@@ -48,6 +48,24 @@ internal sealed class MirrorService(ClusterObserver view, MonitorDaemon daemon) 
                 ? OnSiteAsync(pool, site => new PeerEndpoint(site, call, Failures.Describe, either.Token).ServeAsync())
                 : DaemonWeb.AnswerAsync(call, 404, "this cluster has no peers")
         );
+        string from = Rpc.Admin.AuditText.AddressOf(call.Connection.RemoteIpAddress);
+        if (call.Response.StatusCode == StatusCodes.Status401Unauthorized)
+        {
+            view.Context.Audit.AddRefusedLogin("mirror", "", from, "it is no peer, or its token is void");
+        }
+        else if (call.Request.Path == PeerLink.Route + "/join" && call.Response.StatusCode == StatusCodes.Status200OK)
+        {
+            view.Context.Audit.Add(
+                new()
+                {
+                    Face = "mirror",
+                    Action = "join",
+                    Who = "(a token's holder)",
+                    From = from,
+                    Result = Rpc.Admin.AuditResults.Ok,
+                }
+            );
+        }
     }
 
     public void Write(MetricPage page)

@@ -1,6 +1,7 @@
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using Storage.Monitor;
+using Storage.Monitor.Status;
 using Storage.Observability;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
@@ -25,7 +26,11 @@ internal sealed class MonitorMetrics(
         {
             ClusterMetrics.Write(page, cluster);
             mirrors.Write(page);
-            view.AskForCensus()?.Write(page);
+            if (view.AskForCensus() is { } census)
+            {
+                census.Write(page);
+                census.Write(page, await AskHealthAsync());
+            }
         }
     }
 
@@ -45,6 +50,20 @@ internal sealed class MonitorMetrics(
         await view.FindTargetsAsync(call.RequestAborted);
         call.Response.ContentType = "application/json";
         await call.Response.WriteAsync(view.Targets.ToJson(view.Map.Fsid).ToJsonString());
+    }
+
+    private async Task<DataHealth> AskHealthAsync()
+    {
+        using var patience = new CancellationTokenSource(s_patience);
+        try
+        {
+            var request = new Rpc.Admin.DataHealthRequest { NameDamage = true };
+            return new DataHealth(await view.Admin.DataHealthAsync(request, cancellationToken: patience.Token));
+        }
+        catch (Exception e) when (e is RpcException or OperationCanceledException)
+        {
+            return new DataHealth(null); // the metrics then say "unknown"
+        }
     }
 
     private async Task<ClusterPicture?> TryLookAsync(HttpContext call)

@@ -58,8 +58,11 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
 
     /// <summary>TLS with the daemon's identity, and with the operator's certificate for callers who ask by name.
     /// </summary>
-    internal static AdminTls TlsOf(DaemonHome home) =>
-        new(home.Identity, home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null);
+    internal static AdminTls TlsOf(DaemonContext context, string face) =>
+        new(context.Home.Identity, context.Home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null)
+        {
+            Refused = (who, from, why) => context.Audit.AddRefusedLogin(face, who, from, why),
+        };
 
     internal DaemonWeb Start()
     {
@@ -76,7 +79,7 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
 
     private WebApplication Build(WebPort port)
     {
-        AdminTls tls = TlsOf(context.Home);
+        AdminTls tls = TlsOf(context, "dashboard");
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Services.AddSingleton(context.Logging);
         builder.WebHost.UseKestrelCore().UseSockets(sockets => sockets.CreateBoundListenSocket = _ => port.Socket);

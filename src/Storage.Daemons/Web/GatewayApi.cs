@@ -53,7 +53,7 @@ internal sealed class GatewayApi : IAsyncDisposable
         _context = context;
         _session = session;
         _admin = new MapAdmin(session.Inner, context.Home.Identity);
-        _recorder = new CallRecorder(context.Log);
+        _recorder = new CallRecorder(context.Log) { Audit = context.Audit.Add };
         _services = session.NewServices(
             $"{role} gateway at {context.Label.Host}, {own}",
             () => _admin.Client,
@@ -127,7 +127,7 @@ internal sealed class GatewayApi : IAsyncDisposable
                 Sockets = sockets,
                 Recognize = Recognize,
                 // Plain text is let in, so that its sender can be told why he is refused.
-                Secure = listen => DaemonWeb.TlsOf(_context.Home).Guard(listen, static () => true),
+                Secure = listen => DaemonWeb.TlsOf(_context, "api").Guard(listen, static () => true),
                 Logging = _context.Logging,
             },
             _recorder

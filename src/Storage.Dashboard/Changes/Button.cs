@@ -18,6 +18,7 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
         .Concat(MirrorButtons.All)
         .Concat(TargetButtons.All)
         .Concat(BucketButtons.All)
+        .Concat(NotifyButtons.All)
         .Concat(FaultButtons.All)
         .ToDictionary(button => button.Verb);
 

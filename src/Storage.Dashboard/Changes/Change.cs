@@ -71,10 +71,18 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     /// <summary>Whether the change has an option without a value, such as <c>read-only</c>.</summary>
     public bool Has(string flag) => Options.Contains($"--{flag}");
 
+    /// <summary>Its arguments as they would be typed, without secrets.</summary>
+    public IEnumerable<string> ShownArguments =>
+        Arguments.Select(argument =>
+            Options.Contains(argument) && argument.Split('=', 2) is [var name, _] && Rpc.Admin.AuditText.IsSecret(name)
+                ? $"{name}={Rpc.Admin.AuditText.Hidden}"
+                : ShellWord.Quote(argument)
+        );
+
     /// <summary>As it would be typed, with a line for each step.</summary>
     public override string ToString() =>
         Several is null
-            ? string.Join(' ', ["storage", .. Verb, .. Arguments.Select(ShellWord.Quote)])
+            ? string.Join(' ', ["storage", .. Verb, .. ShownArguments])
             : string.Join('\n', Several.Select(step => step.ToString()));
 
     private static string[] SubjectsOf(Button button, IFormCollection form)

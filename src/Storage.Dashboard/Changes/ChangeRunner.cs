@@ -36,11 +36,7 @@ internal sealed class ChangeRunner(ClusterObserver view)
         CancellationToken patience
     )
     {
-        foreach (Change step in run.Change.Steps)
-        {
-            run.User.Require(step, view.Map);
-        }
-
+        Require(run);
         IDisposable slot = Limits.Enter(kind);
         try
         {
@@ -57,6 +53,23 @@ internal sealed class ChangeRunner(ClusterObserver view)
         if (_runs.Count > MostKept)
         {
             _runs.TryDequeue(out _);
+        }
+    }
+
+    /// <exception cref="UnauthorizedAccessException">The user may not ask for the change.</exception>
+    public void Require(ChangeRun run)
+    {
+        foreach (Change step in run.Change.Steps)
+        {
+            try
+            {
+                run.User.Require(step, view.Map);
+            }
+            catch (UnauthorizedAccessException e)
+            {
+                Audit(run.User, step, AuditResults.Refused, e.Message);
+                throw;
+            }
         }
     }
 
@@ -114,11 +127,14 @@ internal sealed class ChangeRunner(ClusterObserver view)
         try
         {
             run.Print(await work(run));
+            Audit(run.User, run.Change, AuditResults.Ok, "");
             return true;
         }
         catch (Exception failure)
         {
-            run.Print($"storage: {Explain(run, failure)}");
+            string reason = Explain(run, failure);
+            run.Print($"storage: {reason}");
+            Audit(run.User, run.Change, AuditResults.Failed, reason);
         }
 
         try
@@ -133,6 +149,21 @@ internal sealed class ChangeRunner(ClusterObserver view)
 
         return false;
     }
+
+    private void Audit(Visitor user, Change change, string result, string reason) =>
+        view.Context.Audit.Add(
+            new AuditEntry
+            {
+                Face = "dashboard",
+                Who = user.Name,
+                From = user.Address,
+                Action = string.Join(' ', change.Verb),
+                Subject = change.ShownArguments.FirstOrDefault(""),
+                Details = string.Join(' ', change.ShownArguments.Skip(1)),
+                Result = result,
+                Reason = reason,
+            }
+        );
 
     private string Explain(ChangeRun run, Exception failure)
     {

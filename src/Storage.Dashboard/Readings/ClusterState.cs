@@ -12,8 +12,14 @@ internal sealed record ClusterState(ClusterPicture? Picture, bool HasQuorum, str
     /// <summary>Whether the picture shows the cluster as it is now.</summary>
     public bool IsCurrent => this is { HasQuorum: true, Problem: null, Picture: not null };
 
-    /// <summary>The health checks that are raised and not muted, the worst first.</summary>
+    /// <summary>The health checks that are raised and not muted, in the order of their causes.</summary>
     public HealthCheck[] Alerts { get; } = [.. Picture?.Status.Checks.Where(check => !check.Muted) ?? []];
+
+    /// <summary>The most pressing causes and who suffers. A leader of release 1.4 tells only of checks.</summary>
+    public string Headline =>
+        Picture?.Status.Headline is [_, ..] told
+            ? told
+            : string.Join("; ", Alerts.Take(3).Select(check => check.Summary));
 
     /// <summary>The colour of the cluster's health, and a word for it.</summary>
     public (string Tone, string Text) Verdict =>

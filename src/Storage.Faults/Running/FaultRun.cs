@@ -33,6 +33,8 @@ public sealed class FaultRun(
     private readonly FaultInjector _injector = new(cluster);
     private readonly Random _random = new(seed);
     private readonly List<string> _skipped = [];
+    private readonly HeadlineWatch _headlines = new(admin);
+    private readonly HashSet<string> _targets = [];
     private readonly ConcurrentDictionary<string, byte> _hurt = []; // daemons with a fault that is not healed yet
 
     /// <summary>Runs it to its end.</summary>
@@ -153,7 +155,8 @@ public sealed class FaultRun(
     )
     {
         await Task.Delay(s_warmUp, cancellation).ConfigureAwait(false);
-        await InjectAllAsync(history, clock, cancellation).ConfigureAwait(false);
+        Task injecting = InjectAllAsync(history, clock, cancellation);
+        await Task.WhenAll(injecting, _headlines.FollowAsync(injecting)).ConfigureAwait(false);
         TimeSpan healed = clock.Now;
         progress($"{Durations.Exact(healed), 9}  all healed; waiting for a healthy cluster");
         string? trouble = await watch.WaitHealthyAsync(s_healthPatience, cancellation).ConfigureAwait(false);
@@ -276,6 +279,7 @@ public sealed class FaultRun(
                     Seed = faultSeed,
                 };
                 damage.Spend(request);
+                _targets.UnionWith(names);
                 long started = clock.Microseconds;
                 progress(
                     $"{Durations.Exact(clock.Now), 9}  "
@@ -393,6 +397,11 @@ public sealed class FaultRun(
             unexpected.Add($"a client waited longer than {Durations.Exact(bound)}");
         }
 
+        if (scenario.ExpectedHeadline is { } pattern && !_headlines.HasSeen(pattern, _targets))
+        {
+            unexpected.Add($"the first line of health was not as expected: '{pattern}'");
+        }
+
         string text =
             verdict.Violations.Count > 0 || unreadable.Count > 0
                 ? string.Create(
@@ -430,6 +439,7 @@ public sealed class FaultRun(
             Unreadable = unreadable,
             Unexpected = unexpected,
             Health = [],
+            Headlines = _headlines.Seen,
             History = path,
         };
     }

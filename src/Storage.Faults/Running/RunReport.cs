@@ -66,6 +66,9 @@ public sealed record RunReport
     /// <summary>Health checks that may stay, and did: what the cluster found of the damage.</summary>
     public required IReadOnlyList<string> Health { get; init; }
 
+    /// <summary>The first lines of health while the faults lasted, in their order.</summary>
+    public IReadOnlyList<string> Headlines { get; init; } = [];
+
     /// <summary>Path of the file that records all operations.</summary>
     public required string History { get; init; }
 }

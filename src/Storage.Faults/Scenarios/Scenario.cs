@@ -75,6 +75,9 @@ public sealed record Scenario
     /// <summary>The longest that a client may get nothing done before the run fails; null for no bound.</summary>
     public required TimeSpan? ExpectedStall { get; init; }
 
+    /// <summary>See <see cref="ExpectationFile.Headline"/>; null if any will do.</summary>
+    public string? ExpectedHeadline { get; init; }
+
     /// <summary>Whether clients may be answered with errors without failing the run.</summary>
     public required bool ErrorsAllowed { get; init; }
 
@@ -119,6 +122,7 @@ public sealed record Scenario
             Steps = [.. file.Steps.Select(StepOf)],
             KillAllAtEnd = file.KillAllAtEnd,
             ExpectedStall = file.Expect.Stall is { } stall ? Time(stall) : null,
+            ExpectedHeadline = file.Expect.Headline is { } pattern ? Pattern(pattern) : null,
             ErrorsAllowed = file.Expect.Errors,
             AcceptedHealth = file.Expect.Health,
         };
@@ -177,6 +181,20 @@ public sealed record Scenario
                 Operation = step.Operation ?? (kind == FaultKind.HungDisk ? "all" : "write"),
                 Count = step.Count ?? 16,
             };
+        }
+
+        string Pattern(string text)
+        {
+            Require(text.Length <= 500, "headline has at most 500 characters");
+            try
+            {
+                _ = Running.HeadlineWatch.Compile(text, []);
+                return text;
+            }
+            catch (Exception e) when (e is ArgumentException or NotSupportedException)
+            {
+                throw Wrong($"headline is no simple regular expression: {e.Message}");
+            }
         }
 
         TimeRange Range(string? text, TimeSpan otherwise)

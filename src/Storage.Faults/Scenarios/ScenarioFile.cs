@@ -107,6 +107,11 @@ internal sealed record ExpectationFile
     /// <summary>Whether clients may be answered with errors; broken connections are no errors.</summary>
     public bool Errors { get; set; }
 
+    /// <summary>A regular expression for how health's first line begins at some time, in which <c>TARGET</c> stands
+    /// for any daemon that a fault has hit; empty if health has nothing to say. A miss is reported, and an error with
+    /// <c>--strict</c>.</summary>
+    public string? Headline { get; set; }
+
     /// <summary>Codes of health checks that may stay; OSD_READ_ERRORS always may.</summary>
     public IReadOnlyList<string> Health { get; set; } = [];
 }

@@ -35,6 +35,12 @@ public enum MessageType : ushort
     /// <summary>Daemon → monitor: <see cref="Links.LinkReport"/>.</summary>
     LinkReport = 0x108,
 
+    /// <summary>Client → monitor: <see cref="Messaging.MonitorCall"/>.</summary>
+    MonitorCall = 0x109,
+
+    /// <summary>The answer, in the same form.</summary>
+    MonitorCallReply = 0x10A,
+
     /// <summary>OSD → monitor: <see cref="OsdBoot"/>.</summary>
     OsdBoot = 0x110,
 

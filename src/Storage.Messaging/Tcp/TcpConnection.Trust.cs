@@ -94,6 +94,11 @@ internal sealed partial class TcpConnection
     // Only who has a certificate of this cluster is told why.
     private void Refuse(string why)
     {
+        if (_accept is not null)
+        {
+            _transport.TellCallerRefused(Principal.Name, RemoteAddress, why);
+        }
+
         if (_accept is null || _stream is not TlsStream)
         {
             Reject(why);
@@ -124,6 +129,10 @@ internal sealed partial class TcpConnection
             if (_accept is null && !_open && error.Errno == IoError.Protocol)
             {
                 _transport.TellRefused(why);
+            }
+            else if (_accept is not null && !_open && error.Errno == IoError.Protocol)
+            {
+                _transport.TellCallerRefused("", RemoteAddress, $"TLS has failed: {failure}");
             }
         }
         else if (_accept is null && tls.Peer is null && _reason == CloseReason.Reset)

@@ -95,6 +95,10 @@ public sealed class TcpTransport : ITransport
     /// why.</summary>
     public event Action<string>? Refused;
 
+    /// <summary>A process that has dialled this one is refused: whom it claims to be, its IP address, and why.
+    /// </summary>
+    public event Action<string, string, string>? CallerRefused;
+
     /// <summary>Gives the newest map that this process has, or null: it says whose certificates still count.</summary>
     public Func<ClusterMap?> Map { get; set; } = static () => null;
 
@@ -232,6 +236,9 @@ public sealed class TcpTransport : ITransport
     internal void Warn(string message) => Warning?.Invoke(message);
 
     internal void TellRefused(string why) => Refused?.Invoke(why);
+
+    internal void TellCallerRefused(string who, NodeAddress from, string why) =>
+        CallerRefused?.Invoke(who, from.Host ?? "", why);
 
     internal void TellForeign(PeerIdentity peer, Guid fsid) => Foreign?.Invoke(peer, fsid);
 

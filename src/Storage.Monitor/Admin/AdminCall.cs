@@ -22,6 +22,8 @@ internal sealed class AdminCall(
     /// <summary>The id by which all monitors recognize a repeat of the request.</summary>
     public RequestId RequestId { get; set; }
 
+    public AdminOrigin Origin => new(RequestId, principal, request.From ?? "");
+
     public string Method { get; } = request.Method;
 
     public ReadOnlyMemory<byte> Body { get; } = request.Body;

@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
-using Storage.Cluster;
 using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Monitor.Core;
@@ -12,7 +11,12 @@ namespace Storage.Monitor.Admin;
 
 /// <summary>Carries out requests of the admin API on the leader: it confirms that it still leads, checks the caller's
 /// rights, and runs each change once, however often it comes.</summary>
-internal sealed class AdminExecutor(MonitorContext context, RaftDriver driver, AdminVerbs verbs)
+internal sealed class AdminExecutor(
+    MonitorContext context,
+    RaftDriver driver,
+    AdminVerbs verbs,
+    Audit.AuditRecorder audit
+)
 {
     private const int MostCarriedKept = 1024;
 
@@ -21,33 +25,38 @@ internal sealed class AdminExecutor(MonitorContext context, RaftDriver driver, A
 
     /// <summary>Carries out a request that another monitor has forwarded, and sends that monitor the answer.</summary>
     public void OnForwarded(NodeSession session, AdminRequestMessage request) =>
-        ExecuteOnce(request.Id, request.Principal, request.Method, request.Body, (refusal, reply) =>
-        {
-            if (reply.Length > RaftDriver.LongestPayload)
+        ExecuteOnce(
+            new AdminOrigin(request.Id, request.Principal, request.From ?? ""),
+            request.Method,
+            request.Body,
+            (refusal, reply) =>
             {
-                refusal = new Refusal(
-                    RefusalReason.LimitReached,
-                    $"the answer to {request.Method} has {reply.Length >> 20} MiB, more than monitors pass on to "
-                        + $"each other: ask for less (as pg ls --pool), or ask mon.{context.Name}, which leads"
-                );
-                reply = default;
-            }
+                if (reply.Length > RaftDriver.LongestPayload)
+                {
+                    refusal = new Refusal(
+                        RefusalReason.LimitReached,
+                        $"the answer to {request.Method} has {reply.Length >> 20} MiB, more than monitors pass on to "
+                            + $"each other: ask for less (as pg ls --pool), or ask mon.{context.Name}, which leads"
+                    );
+                    reply = default;
+                }
 
-            var writer = new WireWriter(64 + reply.Length);
-            new AdminReplyMessage(request.Correlation, refusal, reply).Encode(writer);
-            session.Connection?.Send(MessageType.AdminReply, writer.WrittenSpan);
-        });
+                var writer = new WireWriter(64 + reply.Length);
+                new AdminReplyMessage(request.Correlation, refusal, reply).Encode(writer);
+                session.Connection?.Send(MessageType.AdminReply, writer.WrittenSpan);
+            }
+        );
 
     /// <summary>Carries out a request once a majority has confirmed that this monitor leads. A change may come again,
     /// through another monitor or after a connection broke. The repeat then gets the answer of the first.</summary>
     public void ExecuteOnce(
-        RequestId id,
-        Principal principal,
+        AdminOrigin caller,
         string method,
         ReadOnlyMemory<byte> request,
         Action<Refusal, ReadOnlyMemory<byte>> answer
     )
     {
+        RequestId id = caller.Id;
         bool isQuery = verbs.Find(method) is { Kind: AdminVerbKind.Query };
         if (!isQuery && _carried.TryGetValue(id, out CarriedRequest? known))
         {
@@ -78,7 +87,7 @@ internal sealed class AdminExecutor(MonitorContext context, RaftDriver driver, A
         {
             if (confirmed && context.Leader.IsLeading)
             {
-                Execute(id, principal, method, request, Answer);
+                Execute(caller, method, request, Answer);
             }
             else
             {
@@ -103,25 +112,27 @@ internal sealed class AdminExecutor(MonitorContext context, RaftDriver driver, A
 
     /// <summary>Carries out a request against the applied state, without confirming that this is the newest.</summary>
     public void Execute(
-        RequestId id,
-        Principal principal,
+        AdminOrigin caller,
         string method,
         ReadOnlyMemory<byte> request,
         Action<Refusal, ReadOnlyMemory<byte>> answer
     )
     {
-        var origin = new RequestCapture(id);
+        var origin = new RequestCapture(caller) { KeepsAnswer = method != "AuditReport" };
         AdminReplyTo reply = (refusal, message) =>
         {
             byte[] bytes = refusal.IsNone && message is not null ? message.ToByteArray() : [];
             if (!origin.TryTake(bytes))
             {
+                audit.End(origin.Audit, caller, method, refusal, message);
+                driver.SchedulePump();
                 answer(refusal, bytes);
             }
         };
         try
         {
             RequestCheck.RequireKnown(method, request); // it may come through a monitor of a newer release
+            origin.Audit = audit.Begin(caller, method, verbs.Find(method)?.Kind, request);
             if (context.Map is null)
             {
                 reply(new Refusal(RefusalReason.Unavailable, "the cluster is being founded"), null);
@@ -130,7 +141,7 @@ internal sealed class AdminExecutor(MonitorContext context, RaftDriver driver, A
             {
                 reply(new Refusal(RefusalReason.NotSupported, $"there is no method '{method}'"), null);
             }
-            else if (AdminRights.Judge(principal, context.Map, method, verb.Kind, request.Span) is { } forbidden)
+            else if (AdminRights.Judge(caller.Principal, context.Map, method, verb.Kind, request.Span) is { } forbidden)
             {
                 reply(new Refusal(RefusalReason.NotPermitted, forbidden), null);
             }
@@ -138,7 +149,7 @@ internal sealed class AdminExecutor(MonitorContext context, RaftDriver driver, A
             {
                 verb.Run(request, reply);
             }
-            else if (context.State.FindAnswer(id) is { } known)
+            else if (context.State.FindAnswer(caller.Id) is { } known)
             {
                 answer(Refusal.None, known); // carried out under an earlier leader
             }

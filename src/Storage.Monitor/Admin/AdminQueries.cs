@@ -14,6 +14,7 @@ namespace Storage.Monitor.Admin;
 internal sealed partial class AdminQueries(
     MapState state,
     MapLeader leader,
+    HealthQueries health,
     Func<QuorumView> quorum,
     Func<TimeSpan> clock
 )
@@ -25,7 +26,6 @@ internal sealed partial class AdminQueries(
     public void AddTo(AdminVerbs verbs)
     {
         verbs.Query<StatusRequest>("Status", _ => MakeStatus());
-        verbs.Query<HealthRequest>("Health", MakeHealth);
         verbs.Query<LogLastRequest>("LogLast", LogLast);
         verbs.Query<OsdTreeRequest>("OsdTree", _ => OsdTree());
         verbs.Query<OsdDumpRequest>("OsdDump", OsdDump);
@@ -47,52 +47,26 @@ internal sealed partial class AdminQueries(
         verbs.Query<BlocklistListRequest>("BlocklistList", _ => BlocklistList());
     }
 
-    private IReadOnlyList<HealthFinding> Findings() =>
-        HealthReport.Make(state, leader.Statistics, quorum(), leader.Policy, clock());
-
     private PgView[] Views() => [.. leader.Statistics.Views(Map, clock(), leader.Policy.StaleAfter)];
 
     private PgView[] ViewsWithTrash() => [.. leader.Statistics.ViewsWithTrash(Map, clock(), leader.Policy.StaleAfter)];
 
-    private PoolListing NewPoolListing() => new(Map, leader.Statistics, Views(), leader.Policy);
-
-    private static HealthCheck ToProto(HealthFinding finding, bool detail)
-    {
-        var check = new HealthCheck
-        {
-            Code = finding.Code,
-            Severity = (HealthStatus)finding.Level,
-            Summary = finding.Summary,
-            Count = (ulong)finding.Count,
-            Muted = finding.IsMuted,
-        };
-        if (detail)
-        {
-            check.Detail.Add(finding.Detail);
-        }
-
-        return check;
-    }
-
-    private HealthReply MakeHealth(HealthRequest request)
-    {
-        IReadOnlyList<HealthFinding> findings = Findings();
-        var reply = new HealthReply { Status = (HealthStatus)HealthReport.Worst(findings), Epoch = Map.Epoch.Value };
-        reply.Checks.Add(findings.Select(finding => ToProto(finding, request.Detail)));
-        return reply;
-    }
+    private PoolListing NewPoolListing() => new(Map, leader.Statistics, Views(), leader.Policy, quorum().Contents);
 
     private StatusReply MakeStatus()
     {
         ClusterMap map = Map;
-        IReadOnlyList<HealthFinding> findings = Findings();
+        HealthReply told = health.Describe(detail: false);
         PgView[] views = Views();
         QuorumView view = quorum();
         Rates rates = leader.Statistics.TotalRates(clock());
         var reply = new StatusReply
         {
             Fsid = map.Fsid.ToString(),
-            Health = (HealthStatus)HealthReport.Worst(findings),
+            Health = told.Status,
+            Headline = told.Headline,
+            Causes = { told.Causes },
+            Checks = { told.Checks },
             Epoch = map.Epoch.Value,
             Pools = (uint)map.VisiblePools.Count(),
             Pgs = (ulong)views.Length,
@@ -116,7 +90,6 @@ internal sealed partial class AdminQueries(
             Upgrade = UpgradeProgress.Of(map, leader.Statistics, view),
             Gateways = Gateways.GatewayAdminVerbs.Summarize(leader.Gateways),
         };
-        reply.Checks.Add(findings.Select(finding => ToProto(finding, detail: false)));
         reply.Quorum.Monitors.Add(view.Monitors);
         reply.Quorum.InQuorum.Add(view.InQuorum);
         reply.Flags.Add(FlagNames.Of(map.Flags));

@@ -50,7 +50,7 @@ internal sealed class AdminRouter(
 
         if (call.Method == "Sessions")
         {
-            executor.Execute(default, call.Principal, call.Method, call.Body, call.Complete);
+            executor.Execute(call.Origin, call.Method, call.Body, call.Complete);
             return;
         }
 
@@ -122,9 +122,7 @@ internal sealed class AdminRouter(
         if (context.Raft.Role == RaftRole.Leader)
         {
             call.IsAtLeader = true;
-            executor.ExecuteOnce(call.RequestId, call.Principal, call.Method, call.Body, (refusal, reply) =>
-                Finish(call, refusal, reply)
-            );
+            executor.ExecuteOnce(call.Origin, call.Method, call.Body, (refusal, reply) => Finish(call, refusal, reply));
             driver.SchedulePump();
             return;
         }
@@ -132,7 +130,10 @@ internal sealed class AdminRouter(
         if (peers.Leader is { IsOpen: true } peer)
         {
             _writer.Clear();
-            new AdminRequestMessage(call.Id, call.RequestId, call.Principal, call.Method, call.Body).Encode(_writer);
+            new AdminRequestMessage(call.Id, call.RequestId, call.Principal, call.Method, call.Body)
+            {
+                From = context.Map?.Level >= Cluster.FormatLevel.Audit ? call.Origin.From : null,
+            }.Encode(_writer);
             if (peer.TrySend(MessageType.AdminRequest, _writer.WrittenSpan))
             {
                 call.SentTo = peer.Info.Id;

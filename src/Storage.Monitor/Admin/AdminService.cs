@@ -47,7 +47,9 @@ internal static class AdminService
         {
             ITlsConnectionFeature? tls = context.GetHttpContext().Features.Get<ITlsConnectionFeature>();
             PeerCertificate? peer = tls?.ClientCertificate is { } shown ? PeerCertificate.Of(shown) : null;
-            return (request, cancellation) => gate.AnswerAsync(request, tls is not null, peer, cancellation);
+            string from = AuditText.AddressOf(context.GetHttpContext().Connection.RemoteIpAddress);
+            return (request, cancellation) =>
+                gate.AnswerAsync(request with { From = from }, tls is not null, peer, cancellation);
         }
 
         async Task<Encoded> AnswerAsync(string method, Encoded request, ServerCallContext context)

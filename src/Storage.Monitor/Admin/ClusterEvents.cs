@@ -67,9 +67,7 @@ internal sealed class ClusterEvents(
             $"{status.Health} {string.Join("; ", status.Checks.Select(check => check.Code + " " + check.Summary))}";
         if (health != before.Health)
         {
-            var reply = new HealthReply { Status = status.Health, Epoch = status.Epoch };
-            reply.Checks.Add(status.Checks);
-            Add(EventKind.Health, health).Health = reply;
+            Add(EventKind.Health, health).Health = status.ToHealth();
         }
 
         string quorum = $"leader {status.Quorum.Leader}, quorum {string.Join(',', status.Quorum.InQuorum)}";

@@ -51,7 +51,11 @@ public sealed class MonitorAdminServer : IAsyncDisposable
             });
         });
         _application = builder.Build();
-        _application.Use(AdminTls.LimitStrangersAsync);
+        if (tls is not null)
+        {
+            _application.Use(tls.LimitStrangersAsync);
+        }
+
         _application.MapGrpcService(AdminService.Define(gate, time));
     }
 

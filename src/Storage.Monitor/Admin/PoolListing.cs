@@ -25,12 +25,21 @@ internal sealed class PoolListing
     private readonly Dictionary<long, long> _used;
     private readonly Dictionary<long, Dictionary<OsdId, double>> _shares = []; // by pool; each takes a walk of its PGs
     private readonly DrainSpace _space;
+    private readonly PoolStates _states;
+    private readonly PoolContents _contents;
     private readonly OsdStatistics[] _reports;
     private readonly double _watermark;
 
-    public PoolListing(ClusterMap map, ClusterStatistics statistics, PgView[] views, MonitorPolicy policy)
+    public PoolListing(
+        ClusterMap map,
+        ClusterStatistics statistics,
+        PgView[] views,
+        MonitorPolicy policy,
+        PoolContents contents
+    )
     {
-        (_map, _statistics) = (map, statistics);
+        (_map, _statistics, _contents) = (map, statistics, contents);
+        _states = new PoolStates(map, statistics, views, policy.FullRatio);
         _views = views.ToLookup(view => view.Group.Pool);
         _watermark = new TierFill(policy.NearFullRatio).Target;
         _held = PoolUsage.Of(views);
@@ -123,7 +132,7 @@ internal sealed class PoolListing
                 .SelectMany(report => report.Compression)
                 .Where(entry => _map.FindPool(entry.Item1)?.OwnerId == owner.Id),
         ];
-        return new Rpc.Admin.PoolInfo
+        var described = new Rpc.Admin.PoolInfo
         {
             Id = owner.Id,
             Name = owner.Name,
@@ -159,7 +168,14 @@ internal sealed class PoolListing
             Tiers = { tiers.Length > 1 ? tiers : [] },
             TiersPaused = owner.Tiering is { IsPaused: true },
             TierActivity = string.Join("; ", stores.Where(DrainSpace.IsDraining).Select(DescribeDrain)),
+            Health = _states.Of(owner.Id).Word(),
         };
+        if (_contents.Volumes.TryGetValue(owner.Id, out int volumes))
+        {
+            described.Volumes = (uint)volumes;
+        }
+
+        return described;
     }
 
     private string DescribeDrain(PoolInfo store)

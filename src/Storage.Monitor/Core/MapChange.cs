@@ -65,6 +65,8 @@ public sealed class MapChange
 
     internal Verdict Draft(MapDraft draft)
     {
+        draft.Author =
+            Origin?.Caller is { } caller && caller.Principal != Principal.Anybody ? caller.Who : MapDraft.UnknownAuthor;
         Verdict verdict = _draft(draft, this);
         IsUnchanged = verdict == Verdict.NoChange;
         return verdict;

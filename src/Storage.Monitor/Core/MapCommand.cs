@@ -6,7 +6,8 @@ namespace Storage.Monitor.Core;
 /// <summary>
 /// A Raft entry of the monitors: version u8, time i64, the founding map (bytes, empty as a rule), a map increment
 /// (bytes, may be empty), events (count i32; level u8, source, text), requests (count i32; origin u64, number u64,
-/// reply), clock i64 (not in version 2).
+/// reply), clock i64 (not in version 2), <see cref="PrivateEdits"/> (only in version 4, which is written
+/// only for them).
 /// </summary>
 /// <param name="UnixMilliseconds">When the leader made it, by its wall clock.</param>
 /// <param name="ClockMilliseconds">When it made it by the clock that the monitors keep in common
@@ -25,14 +26,18 @@ public sealed record MapCommand(
     IReadOnlyList<(RequestId Id, ReadOnlyMemory<byte> Reply)> Requests
 )
 {
-    private const byte FormatVersion = 3;
+    private const byte FormatVersion = 4;
+    private const byte VersionWithoutEdits = 3;
+
+    /// <summary>What it changes beside the map; null for nothing.</summary>
+    public PrivateEdits? Private { get; init; }
 
     /// <summary>Packs the command.</summary>
     /// <returns>The entry's data.</returns>
     public byte[] Encode()
     {
         var writer = new WireWriter(256 + Founding.Length + Increment.Length);
-        writer.WriteByte(FormatVersion);
+        writer.WriteByte(Private is null ? VersionWithoutEdits : FormatVersion);
         writer.WriteInt64(UnixMilliseconds);
         writer.WriteBytes(Founding.Span);
         writer.WriteBytes(Increment.Span);
@@ -53,6 +58,7 @@ public sealed record MapCommand(
         }
 
         writer.WriteInt64(ClockMilliseconds);
+        Private?.Encode(writer);
         return writer.ToArray();
     }
 
@@ -80,7 +86,8 @@ public sealed record MapCommand(
         }
 
         long clock = version >= 3 ? reader.ReadInt64() : time;
+        PrivateEdits? edits = version >= 4 ? PrivateEdits.Decode(ref reader) : null;
         reader.ExpectEnd();
-        return new MapCommand(time, clock, founding, increment, events, requests);
+        return new MapCommand(time, clock, founding, increment, events, requests) { Private = edits };
     }
 }

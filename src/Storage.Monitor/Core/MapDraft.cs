@@ -7,6 +7,9 @@ namespace Storage.Monitor.Core;
 /// requests can go into one epoch.</summary>
 public sealed class MapDraft
 {
+    /// <summary>The author of a change in a cluster without identities.</summary>
+    internal const string UnknownAuthor = "admin";
+
     private const int LongestEvent = 2000;
     private readonly Dictionary<int, OsdInfo?> _osds = [];
     private readonly Dictionary<long, PoolInfo?> _pools = [];
@@ -55,7 +58,13 @@ public sealed class MapDraft
     /// <summary>Who may do what.</summary>
     public ClusterSecurity Security { get; set; }
 
-    /// <summary>Whether nothing was changed.</summary>
+    /// <summary>What it changes beside the map, which takes no epoch.</summary>
+    public PrivateEdits Private { get; init; } = new(MonitorRecords.None);
+
+    /// <summary>Who has asked for the change that is being drafted, as a source for <see cref="Log"/>.</summary>
+    public string Author { get; internal set; } = UnknownAuthor;
+
+    /// <summary>Whether nothing of the map was changed.</summary>
     public bool IsEmpty =>
         _osds.Count == 0
         && _pools.Count == 0

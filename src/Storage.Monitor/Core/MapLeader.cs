@@ -208,37 +208,41 @@ public sealed partial class MapLeader
         byte[]? increment;
         do
         {
-            draft = new MapDraft(_state.Map, unixMilliseconds, ClockMilliseconds);
+            draft = new MapDraft(_state.Map, unixMilliseconds, ClockMilliseconds) { Private = new(_state.Records) };
         } while (!TryDraftAll(draft, out increment));
 
-        if (increment is null && _events.Count == 0 && !isClockDue)
+        if (increment is null && draft.Private.IsEmpty && _events.Count == 0 && !isClockDue)
         {
             return null;
         }
 
         _isInFlight = true;
-        _proposed = draft.Epoch;
+        _proposed = increment is null ? _state.Epoch : draft.Epoch;
         return new MapCommand(
             unixMilliseconds,
             ClockMilliseconds,
             default,
             increment,
             [.. TakeEvents(), .. draft.Events],
-            Answers()
-        ).Encode();
+            Answers(draft)
+        )
+        {
+            Private = draft.Private.IsEmpty ? null : draft.Private,
+        }.Encode();
     }
 
-    private List<(RequestId Id, ReadOnlyMemory<byte> Reply)> Answers()
+    private List<(RequestId Id, ReadOnlyMemory<byte> Reply)> Answers(MapDraft draft)
     {
         var answers = new List<(RequestId, ReadOnlyMemory<byte>)>();
         foreach (MapChange change in _inFlight)
         {
-            if (change is { IsUnchanged: false, Origin: { } origin })
+            if (change is { IsUnchanged: false, Origin: { KeepsAnswer: true } origin })
             {
                 origin.Capture(() => change.Complete(new ChangeOutcome(_proposed, true, Refusal.None)));
                 if (origin.Reply is { } reply)
                 {
                     answers.Add((origin.Id, reply));
+                    draft.Private.Audit.AddRange(origin.Audit is { } entry ? [entry] : []);
                 }
             }
         }
@@ -350,7 +354,7 @@ public sealed partial class MapLeader
         }
 
         ClusterMapIncrement? made = draft.Build();
-        Invariant.Holds(made is not null || _inFlight.Count == 0);
+        Invariant.Holds(made is not null || !draft.Private.IsEmpty || _inFlight.Count == 0);
         if (made is not null)
         {
             draft.Base.Lineage.Seal(made, beginsBranch: draft.Base.Lineage.Branch != _ownBranch);
@@ -370,7 +374,7 @@ public sealed partial class MapLeader
         foreach (MapChange change in unchanged)
         {
             // Unchanged beside a draft may mean: the draft already says so. Then it is true once that is committed.
-            if (increment is null)
+            if (increment is null && draft.Private.IsEmpty)
             {
                 change.Complete(new ChangeOutcome(_state.Epoch, false, Refusal.None));
             }

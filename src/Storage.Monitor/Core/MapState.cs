@@ -5,9 +5,9 @@ using Storage.Wire;
 namespace Storage.Monitor.Core;
 
 /// <summary>
-/// The replicated state: the map, its recent increments, since when each down OSD is down, and the cluster log. A
-/// function of the committed commands alone: every monitor that applied the same ones holds the same state, byte for
-/// byte.
+/// The replicated state: the map, its recent increments, since when each down OSD is down, the cluster log, the
+/// audit log and the monitors' own records. A function of the committed commands alone: every monitor that applied the
+/// same ones holds the same state, byte for byte.
 /// </summary>
 public sealed class MapState
 {
@@ -24,7 +24,8 @@ public sealed class MapState
     /// beside the map it goes into one message, as a snapshot for a monitor that is behind.</summary>
     public const int MostMapBytes = 32 << 20;
 
-    private const byte FormatVersion = 3;
+    private const byte FormatVersion = 4;
+    private const byte VersionWithoutPrivate = 3;
     private const int MostIncrementBytes = 16 << 20;
     private const int MostAnswerBytes = 4 << 20;
     private const int MostEventsInSnapshot = 2000;
@@ -54,6 +55,12 @@ public sealed class MapState
 
     /// <summary>The cluster log, oldest first.</summary>
     public IReadOnlyCollection<ClusterLogEntry> Events => _events;
+
+    /// <summary>The monitors' own records. Any thread may read them.</summary>
+    public MonitorRecords Records { get; private set; } = MonitorRecords.None;
+
+    /// <summary>Who has changed what.</summary>
+    public Audit.AuditLog Audit { get; private set; } = new();
 
     /// <summary>Applies a committed entry. Entries that do not fit the present epoch change nothing: their proposer
     /// proposes anew.</summary>
@@ -88,6 +95,8 @@ public sealed class MapState
             NoteIncrement(increment, command.Increment.ToArray());
         }
 
+        Records = command.Private?.ApplyTo(Records) ?? Records;
+        command.Private?.Audit.ForEach(entry => Audit.Append(entry, ClockMilliseconds));
         foreach ((RequestId id, ReadOnlyMemory<byte> reply) in command.Requests)
         {
             NoteAnswer(id, reply.ToArray());
@@ -208,11 +217,12 @@ public sealed class MapState
 
     /// <summary>Packs the state. Equal states give equal bytes.</summary>
     /// <returns>Version u8, map, increments, down times, last event number, events, answers, clock i64 (not in version
-    /// 2).</returns>
+    /// 2), records and audit log (only in version 4, which is written only for them).</returns>
     public byte[] Encode()
     {
         var writer = new WireWriter(4096);
-        writer.WriteByte(FormatVersion);
+        bool hasPrivate = !Records.IsEmpty || Audit.Last > 0;
+        writer.WriteByte(hasPrivate ? FormatVersion : VersionWithoutPrivate);
         writer.WriteBytes(Map?.Encode());
         writer.WriteInt32(_increments.Count);
         foreach ((long _, byte[] data) in _increments)
@@ -244,6 +254,12 @@ public sealed class MapState
         }
 
         writer.WriteInt64(ClockMilliseconds);
+        if (hasPrivate)
+        {
+            Records.Encode(writer);
+            Audit.Encode(writer);
+        }
+
         return writer.ToArray();
     }
 
@@ -289,6 +305,7 @@ public sealed class MapState
         ClockMilliseconds = 0;
         if (data.IsEmpty)
         {
+            (Records, Audit) = (MonitorRecords.None, new());
             return;
         }
 
@@ -325,6 +342,8 @@ public sealed class MapState
 
         // In version 2 times were those of the leader's wall clock.
         ClockMilliseconds = version >= 3 ? reader.ReadInt64() : Map?.ModifiedUnixMilliseconds ?? 0;
+        Records = version >= 4 ? MonitorRecords.Decode(ref reader) : MonitorRecords.None;
+        Audit = version >= 4 ? Monitor.Audit.AuditLog.Decode(ref reader) : new();
         reader.ExpectEnd();
     }
 

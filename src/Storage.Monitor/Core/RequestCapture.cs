@@ -28,13 +28,21 @@ public readonly record struct RequestId(ulong Origin, ulong Number)
 /// The answer that a request will get if its change is committed, worked out before it is proposed: it goes into the
 /// log with the change, so that whoever leads next can answer the request without carrying it out again.
 /// </summary>
-/// <param name="id">The request.</param>
-public sealed class RequestCapture(RequestId id)
+/// <param name="caller">The request, and who has sent it.</param>
+internal sealed class RequestCapture(Admin.AdminOrigin caller)
 {
     private bool _isCapturing;
 
     /// <summary>The request.</summary>
-    public RequestId Id { get; } = id;
+    public RequestId Id => caller.Id;
+
+    public Admin.AdminOrigin Caller => caller;
+
+    /// <summary>What goes into the audit log together with the change; null for nothing.</summary>
+    public Rpc.Admin.AuditEntry? Audit { get; set; }
+
+    /// <summary>False for a request that is harmless to repeat, whose answer would only push others out.</summary>
+    public bool KeepsAnswer { get; init; } = true;
 
     /// <summary>The encoded reply; null as long as none was captured.</summary>
     public byte[]? Reply { get; private set; }

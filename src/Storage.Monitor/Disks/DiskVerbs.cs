@@ -42,7 +42,7 @@ internal sealed class DiskVerbs(MapLeader leader)
         draft.SetConfiguration(SharedDevice.KeyOf(osd), device?.Encode());
         draft.Log(
             EventLevel.Info,
-            "admin",
+            draft.Author,
             device is null ? $"{osd} shares no device" : $"{osd} shares the device {device.ShortId} ({device.Name})"
         );
         return Verdict.Drafted;
@@ -91,7 +91,7 @@ internal sealed class DiskVerbs(MapLeader leader)
         draft.SetCrush(next);
         draft.Log(
             EventLevel.Info,
-            "admin",
+            draft.Author,
             $"{string.Join(", ", osds.Select(osd => $"osd.{osd}"))} moved to host {host}; {reply.PgsCopied} pg copies "
                 + "get a new place"
         );

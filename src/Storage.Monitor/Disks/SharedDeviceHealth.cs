@@ -11,9 +11,21 @@ internal static class SharedDeviceHealth
         Dictionary<int, SharedDevice> devices = SharedDevice.AllOf(map);
         if (devices.Count > 0)
         {
-            JudgeFastDevices(findings, map, devices);
+            JudgeFastDevices(findings, map);
             JudgeCopies(findings, map, devices);
         }
+    }
+
+    /// <summary>The fast devices whose OSDs are all down. OSDs that were stopped in order count only once they are
+    /// out: their node may have come back without the device.</summary>
+    public static IEnumerable<(SharedDevice Device, OsdId[] Users)> FindLostFastDevices(ClusterMap map)
+    {
+        Dictionary<int, SharedDevice> devices = SharedDevice.AllOf(map);
+        return from osd in map.Osds
+            where devices.GetValueOrDefault(osd.Id.Value) is { IsFast: true } && osd.UpFrom > Epoch.None
+            group osd by devices[osd.Id.Value].Id into users
+            where users.All(osd => !osd.IsUp) && users.Any(osd => !osd.HasStopped || osd.AutoOut)
+            select (devices[users.First().Id.Value], users.Select(osd => osd.Id).ToArray());
     }
 
     // A code with several shards on a host has too many on a device only if that device's OSDs are under several hosts.
@@ -26,23 +38,14 @@ internal static class SharedDeviceHealth
             .Count(sharing => sharing.CountBy(osd => devices[osd.Value].Id).Any(device => device.Value > most));
     }
 
-    // OSDs that were stopped in order count only once they are out: their node may have come back without the device.
-    private static void JudgeFastDevices(
-        List<HealthFinding> findings,
-        ClusterMap map,
-        Dictionary<int, SharedDevice> devices
-    )
+    private static void JudgeFastDevices(List<HealthFinding> findings, ClusterMap map)
     {
         var lost = (
-            from osd in map.Osds
-            where devices.GetValueOrDefault(osd.Id.Value) is { IsFast: true } && osd.UpFrom > Epoch.None
-            group osd by devices[osd.Id.Value].Id into users
-            where users.All(osd => !osd.IsUp) && users.Any(osd => !osd.HasStopped || osd.AutoOut)
-            let first = users.First().Id.Value
+            from one in FindLostFastDevices(map)
             select (
-                Device: devices[first],
-                Host: map.Crush.GetFailureDomain(first, "host") ?? "its node",
-                Osds: string.Join(", ", users.Select(osd => osd.Id))
+                one.Device,
+                Host: map.Crush.GetFailureDomain(one.Users[0].Value, "host") ?? "its node",
+                Osds: string.Join(", ", one.Users)
             )
         ).ToArray();
         HealthReport.Add(

@@ -79,7 +79,7 @@ internal sealed class GatewayAdminVerbs(MapLeader leader)
                 );
             default:
                 draft.SetConfiguration(key, null);
-                draft.Log(EventLevel.Info, "admin", $"gateway {name} is forgotten");
+                draft.Log(EventLevel.Info, draft.Author, $"gateway {name} is forgotten");
                 return Verdict.Drafted;
         }
     }

@@ -110,7 +110,7 @@ internal sealed class PoolSetVerb(MapLeader leader)
                     TierNames.RenameHiddenPools(draft, next);
                 }
 
-                draft.Log(EventLevel.Info, "admin", $"pool '{request.Name}': {request.Key} = {request.Value}");
+                draft.Log(EventLevel.Info, draft.Author, $"pool '{request.Name}': {request.Key} = {request.Value}");
                 return Verdict.Drafted;
             },
             reply,

@@ -122,7 +122,7 @@ internal static class PoolTrash
     {
         foreach (PoolInfo pool in In(draft.Pools).Where(pool => Array.Exists(FamilyOf(draft, pool), isUnfit)).ToArray())
         {
-            Purge(draft, pool, "admin", why);
+            Purge(draft, pool, draft.Author, why);
         }
     }
 

@@ -119,7 +119,7 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
     {
         PoolTrash.Restore(draft, pool, name);
         string done = $"pool '{pool.Name}' (id {pool.Id}) is restored{(name == pool.Name ? "" : $" as '{name}'")}";
-        draft.Log(EventLevel.Warn, "admin", done);
+        draft.Log(EventLevel.Warn, draft.Author, done);
         return done;
     }
 
@@ -154,7 +154,7 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             .Needing(draft, pool)
             .Select(one => $". Clones in the removed pool '{one.Name}' have lost their parents");
         string loss = string.Concat(orphans);
-        PoolTrash.Purge(draft, pool, "admin", "an operator has asked for it");
+        PoolTrash.Purge(draft, pool, draft.Author, "an operator has asked for it");
         return $"pool '{pool.Name}' (id {pool.Id}) is purged (epoch {draft.Epoch}){loss}";
     }
 
@@ -194,12 +194,12 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
         if (finality is not null)
         {
             PoolTrash.Destroy(draft, pool);
-            draft.Log(EventLevel.Warn, "admin", $"pool '{pool.Name}' removed");
+            draft.Log(EventLevel.Warn, draft.Author, $"pool '{pool.Name}' removed");
             return $"{done}. {finality}";
         }
 
         PoolTrash.Put(draft, pool, new PoolTies(request.NeededBy, request.ReadsFrom));
-        draft.Log(EventLevel.Warn, "admin", $"pool '{pool.Name}' removed to the trash (id {pool.Id})");
+        draft.Log(EventLevel.Warn, draft.Author, $"pool '{pool.Name}' removed to the trash (id {pool.Id})");
         string word = PoolTrash.In(draft.Pools).Count(one => one.Name == pool.Name) > 1 ? $"{pool.Id}" : pool.Name;
         return leader.Trash.FindNeed(draft.Base, pool) is { } need
             ? $"{done}. It will be purged from the trash at once: {need}."

@@ -154,7 +154,7 @@ internal sealed class PoolVerbs(MapLeader leader)
                     draft.Set(pool);
                     draft.Log(
                         EventLevel.Info,
-                        "admin",
+                        draft.Author,
                         $"pool '{request.Name}' created: {(layout is null ? "size" : "code")} {pool.Redundancy}, "
                             + $"min_size {minSize}, {groups} pgs, rule {rule}"
                     );

@@ -45,8 +45,8 @@ public readonly record struct MonitorForward(
 }
 
 /// <summary>An admin request that a follower passes on. Body: version u8, correlation u64 (the follower's), id (2 ×
-/// u64; the client's, or drawn by the follower's process), method, request bytes, the client's
-/// <see cref="Principal"/>.</summary>
+/// u64; the client's, or drawn by the follower's process), method, request bytes, the client's address
+/// (only in version 4), the client's <see cref="Principal"/>.</summary>
 internal readonly record struct AdminRequestMessage(
     ulong Correlation,
     RequestId Id,
@@ -55,28 +55,41 @@ internal readonly record struct AdminRequestMessage(
     ReadOnlyMemory<byte> Body
 )
 {
-    private const byte FormatVersion = 3;
+    private const byte FormatVersion = 4;
+    private const byte VersionWithoutAddress = 3;
+
+    /// <summary>The client's address; null for a leader that may be of release 1.4.</summary>
+    public string? From { get; init; }
 
     public void Encode(WireWriter writer)
     {
-        writer.WriteByte(FormatVersion);
+        writer.WriteByte(From is null ? VersionWithoutAddress : FormatVersion);
         writer.WriteUInt64(Correlation);
         writer.WriteUInt64(Id.Origin);
         writer.WriteUInt64(Id.Number);
         writer.WriteString(Method);
         writer.WriteBytes(Body.Span);
+        if (From is not null)
+        {
+            writer.WriteString(From);
+        }
+
         Principal.EncodeUnlessAnybody(writer);
     }
 
     public static AdminRequestMessage Decode(ReadOnlySpan<byte> body)
     {
         var reader = new WireReader(body);
-        reader.ReadVersion(FormatVersion, "admin request");
+        byte version = reader.ReadVersion(FormatVersion, "admin request");
         ulong correlation = reader.ReadUInt64();
         var id = new RequestId(reader.ReadUInt64(), reader.ReadUInt64());
         string method = reader.ReadString();
         byte[] request = reader.ReadBytes().ToArray();
-        return new AdminRequestMessage(correlation, id, Principal.DecodeRest(ref reader), method, request);
+        string? from = version > VersionWithoutAddress ? reader.ReadString() : null;
+        return new AdminRequestMessage(correlation, id, Principal.DecodeRest(ref reader), method, request)
+        {
+            From = from,
+        };
     }
 }
 

@@ -16,6 +16,9 @@ internal sealed class NodeSession(ISessionListener listener, PeerIdentity peer, 
     /// <summary>Snapshots that another monitor sends.</summary>
     public SnapshotParts.Receiver Parts { get; } = new();
 
+    /// <summary>Its calls of the admin API that wait for an answer.</summary>
+    public int OpenCalls { get; set; }
+
     /// <summary>Wants map changes.</summary>
     public bool IsSubscribed { get; set; }
 

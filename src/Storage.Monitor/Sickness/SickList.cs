@@ -7,7 +7,11 @@ namespace Storage.Monitor.Sickness;
 /// <param name="Cause">What is wrong with it.</param>
 /// <param name="Evidence">What was seen.</param>
 /// <param name="Consequence">What the monitors have done about it, or why they have not.</param>
-internal sealed record SickOsd(OsdId Osd, SickCause Cause, string Evidence, string Consequence);
+internal sealed record SickOsd(OsdId Osd, SickCause Cause, string Evidence, string Consequence)
+{
+    /// <summary>False once the symptom has ended, while the OSD is still on probation.</summary>
+    public bool IsAcute { get; init; } = true;
+}
 
 /// <summary>The sick OSDs, as <see cref="SickOsds"/> last judged them.</summary>
 internal sealed class SickList

@@ -88,7 +88,12 @@ internal sealed class SickOsds(MapLeader leader, string name)
                 : suspicion.Cause != SickCause.HungDisk && suspicion.IsFresh(now)
                     ? JudgeSuspected(map, views, osd, suspicion, now)
                 : JudgeRecovering(map, osd, suspicion, now);
-            list.Add(new SickOsd(id, suspicion.Cause, suspicion.Evidence, consequence));
+            list.Add(
+                new SickOsd(id, suspicion.Cause, suspicion.Evidence, consequence)
+                {
+                    IsAcute = _hung.Contains(id) || (suspicion.Cause != SickCause.HungDisk && suspicion.IsFresh(now)),
+                }
+            );
         }
 
         leader.Statistics.Sick.All = list;

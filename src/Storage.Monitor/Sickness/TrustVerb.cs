@@ -74,7 +74,7 @@ internal sealed class TrustVerb(MapLeader leader)
             if (mended != mark)
             {
                 draft.SetConfiguration(SickMark.KeyOf(osd), mended?.Encode());
-                draft.Log(EventLevel.Info, "admin", $"{osd} is declared mended, and its relapses are forgotten");
+                draft.Log(EventLevel.Info, draft.Author, $"{osd} is declared mended, and its relapses are forgotten");
                 answer.Changed.Add(osd.Value);
             }
         }
@@ -95,7 +95,7 @@ internal sealed class TrustVerb(MapLeader leader)
             {
                 SickMark trusted = mark with { State = SickState.Trusted, Strikes = 0, Ends = ends };
                 draft.SetConfiguration(SickMark.KeyOf(osd), trusted.Encode());
-                draft.Log(EventLevel.Info, "admin", $"{osd} is taken back by an operator");
+                draft.Log(EventLevel.Info, draft.Author, $"{osd} is taken back by an operator");
                 answer.Changed.Add(osd.Value);
             }
         }

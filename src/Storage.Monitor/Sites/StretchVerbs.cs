@@ -71,7 +71,7 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
             draft.Set(osd with { Weight = 0, AutoOut = true });
         }
 
-        draft.Log(EventLevel.Warn, "admin", "the cluster is stretched no more");
+        draft.Log(EventLevel.Warn, draft.Author, "the cluster is stretched no more");
     }
 
     private static bool CanStretch(Crush.CrushMap crush, PoolInfo pool) =>
@@ -152,7 +152,7 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
         RefusedException.ThrowUnless(flaws.Length == 0, string.Join("; ", flaws.Take(5)));
         draft.Log(
             EventLevel.Info,
-            "admin",
+            draft.Author,
             $"stretched over {string.Join(" and ", stretch.Sites)}, tiebreaker mon.{stretch.Tiebreaker}"
         );
         if (map.Stretch is not null)

@@ -220,6 +220,10 @@ public sealed class ClusterStatistics
             ? null
             : report.RoomBytes ?? Math.Max(0, (long)(report.TotalBytes * fullRatio) - report.UsedBytes);
 
+    /// <summary>The OSDs that say themselves that they are full: their writes fail from then on.</summary>
+    internal OsdId[] FindFull(ClusterMap map, double fullRatio) =>
+        [.. map.Osds.Where(osd => osd.IsUp && RoomOf(osd.Id, fullRatio) == 0).Select(osd => osd.Id)];
+
     /// <summary>Rates of the whole cluster.</summary>
     /// <param name="now">Time on the loop.</param>
     /// <returns>The sum over the OSDs that reported lately.</returns>

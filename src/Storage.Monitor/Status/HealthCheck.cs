@@ -70,4 +70,10 @@ public sealed record QuorumView(
 
     /// <summary>See <see cref="MonitorDaemon.Jobs"/>.</summary>
     public JobHealth Jobs { get; init; } = JobHealth.None;
+
+    /// <summary>See <see cref="MonitorDaemon.Contents"/>.</summary>
+    public PoolContents Contents { get; init; } = PoolContents.None;
+
+    /// <summary>See <see cref="MonitorDaemon.Deliveries"/>.</summary>
+    public Notifications.DeliveryHealth Deliveries { get; init; } = Notifications.DeliveryHealth.None;
 }

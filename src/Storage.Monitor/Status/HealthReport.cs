@@ -8,6 +8,9 @@ namespace Storage.Monitor.Status;
 /// <summary>Finds what is wrong with the cluster, from the map and from what OSDs report.</summary>
 public static class HealthReport
 {
+    /// <summary>Begins the last line of a check's details.</summary>
+    internal const string RemedyLabel = "what to do: ";
+
     private const int MostDetails = 50;
     private const long ManyRepairs = 10;
 
@@ -24,6 +27,18 @@ public static class HealthReport
         QuorumView quorum,
         MonitorPolicy policy,
         TimeSpan now
+    ) =>
+        state.Map is null
+            ? []
+            : Make(state, statistics, quorum, policy, [.. statistics.Views(state.Map, now, policy.StaleAfter)]);
+
+    /// <summary>The same, for a caller who has the views of all PGs.</summary>
+    internal static IReadOnlyList<HealthFinding> Make(
+        MapState state,
+        ClusterStatistics statistics,
+        QuorumView quorum,
+        MonitorPolicy policy,
+        PgView[] views
     )
     {
         if (state.Map?.WithoutTrash is not { } map)
@@ -52,21 +67,16 @@ public static class HealthReport
         quorum.Mirrors?.Judge(findings, map);
         quorum.UncountedBuckets.Judge(findings);
         quorum.Jobs.Judge(findings);
+        quorum.Deliveries.Judge(findings);
         Sites.SiteHealth.Judge(findings, map);
         JudgeFlags(findings, map);
-        OsdId[] full =
-        [
-            .. map
-                .Osds.Where(osd => osd.IsUp && statistics.RoomOf(osd.Id, policy.FullRatio) == 0)
-                .Select(osd => osd.Id),
-        ];
+        OsdId[] full = statistics.FindFull(map, policy.FullRatio);
         JudgeSpace(findings, map, statistics, policy, full);
         statistics.Healing.Judge(findings);
         OsdDiskHealth.Judge(findings, map, statistics, osd => HostOf(osd, domains.Value));
         JudgeReadErrors(findings, map, statistics);
         Disks.LostWritesHealth.Judge(findings, map, statistics);
         JudgeSlowOperations(findings, map, statistics);
-        PgView[] views = [.. statistics.Views(map, now, policy.StaleAfter)];
         JudgeGroups(findings, views);
         JudgePools(findings, map, views, full, AreOnlyDatabasesFull(statistics, full));
         new Pools.FailureDomainHealth(map, domains.Value).Judge(findings, views);
@@ -227,7 +237,6 @@ public static class HealthReport
         );
     }
 
-    // Full is who says so itself: its writes fail from then on.
     private static void JudgeSpace(
         List<HealthFinding> findings,
         ClusterMap map,
@@ -609,7 +618,7 @@ public static class HealthReport
                 isError ? HealthLevel.Error : code.Level,
                 summary,
                 affected.Length,
-                [.. affected.Take(MostDetails), .. more, "what to do: " + remedy]
+                [.. affected.Take(MostDetails), .. more, RemedyLabel + remedy]
             )
             {
                 Affected = affected,

@@ -28,6 +28,12 @@ internal sealed class QuorumStatus(
     /// <summary>See <see cref="MonitorDaemon.Jobs"/>.</summary>
     public JobHealth Jobs { get; set; } = JobHealth.None;
 
+    /// <summary>See <see cref="MonitorDaemon.Contents"/>.</summary>
+    public PoolContents Contents { get; set; } = PoolContents.None;
+
+    /// <summary>See <see cref="MonitorDaemon.Deliveries"/>.</summary>
+    public Notifications.DeliveryHealth Deliveries { get; set; } = Notifications.DeliveryHealth.None;
+
     /// <summary>Returns what health checks and the guards of changes need to know beside the map.</summary>
     public QuorumView View()
     {
@@ -56,6 +62,8 @@ internal sealed class QuorumStatus(
             Mirrors = Mirrors,
             UncountedBuckets = UncountedBuckets,
             Jobs = Jobs,
+            Contents = Contents,
+            Deliveries = Deliveries,
             Findings = findings,
             Skews = clocks
                 .ByMonitor.Where(entry => roster.Monitors.Any(monitor => monitor.Id == entry.Key))

@@ -90,7 +90,7 @@ internal sealed class RedundancyChange(MapLeader leader, PoolSetRequest request)
             Begin(draft, owner, TierSpec.Parse(request.Value));
         }
 
-        draft.Log(EventLevel.Info, "admin", $"pool '{owner.Name}': redundancy = {request.Value}");
+        draft.Log(EventLevel.Info, draft.Author, $"pool '{owner.Name}': redundancy = {request.Value}");
     }
 
     private void Begin(MapDraft draft, PoolInfo owner, TierSpec wanted)

@@ -107,7 +107,7 @@ internal sealed class TierVerbs(MapLeader leader)
 
         draft.Log(
             EventLevel.Info,
-            "admin",
+            draft.Author,
             $"pool '{request.Name}' created with the tiers {string.Join(", ", specs.AsEnumerable())}"
         );
     }
@@ -181,7 +181,7 @@ internal sealed class TierVerbs(MapLeader leader)
                 : tiers.ToList().IndexOf(TierNames.Find(draft.Crush, owner, neighbour))
                     + (request.Below.Length > 0 ? 1 : 0);
         TierEdits.Add(draft, owner, store, place);
-        draft.Log(EventLevel.Info, "admin", $"pool '{owner.Name}' gets the tier {spec}");
+        draft.Log(EventLevel.Info, draft.Author, $"pool '{owner.Name}' gets the tier {spec}");
     }
 
     private void Drain(PoolTierDrainRequest request, AdminReplyTo reply) =>
@@ -192,7 +192,7 @@ internal sealed class TierVerbs(MapLeader leader)
                 TierEdits.SetDraining(draft, owner, TierNames.Find(draft.Crush, owner, request.Tier), !request.Cancel);
                 draft.Log(
                     EventLevel.Info,
-                    "admin",
+                    draft.Author,
                     $"pool '{owner.Name}': tier {request.Tier} {(request.Cancel ? "takes objects again" : "drains")}"
                 );
             },
@@ -235,7 +235,7 @@ internal sealed class TierVerbs(MapLeader leader)
                 TierEdits.SetPaused(draft, owner, request.Paused);
                 draft.Log(
                     EventLevel.Info,
-                    "admin",
+                    draft.Author,
                     $"pool '{owner.Name}': moves {(request.Paused ? "pause" : "go on")}"
                 );
             },

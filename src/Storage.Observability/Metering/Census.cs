@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Monitor.Status;
 using Storage.Reactor.Metrics;
 using Storage.S3.Users;
 using Storage.Volumes;
@@ -42,6 +43,8 @@ public sealed record Census(
     // What is left at the old place of a volume that has moved. It holds data until the move has ended.
     private IReadOnlyList<VolumeUsage> Left { get; init; } = [];
 
+    private Func<OwnedBucket, string[]> PoolsOf { get; init; } = static _ => [""];
+
     /// <summary>Measures the volumes of all pools, and all buckets.</summary>
     /// <param name="store">The volumes.</param>
     /// <param name="s3">The buckets.</param>
@@ -75,6 +78,7 @@ public sealed record Census(
             Held = [.. all.Where(one => one.Volume is null)],
             Left = [.. all.Where(one => one.Volume is { MovedTo: not null })],
             Tenures = tenures.ToDictionary(),
+            PoolsOf = s3.PoolsOf,
             UncountedBuckets = (await s3.ListUncountedAsync(cancellation)).Count,
         };
     }
@@ -168,6 +172,23 @@ public sealed record Census(
                 .Add(holds.Bytes, ("bucket", bucket.Name), ("user", bucket.Owner));
             page.Gauge("storage_bucket_objects", "With older versions")
                 .Add(holds.Objects, ("bucket", bucket.Name), ("user", bucket.Owner));
+        }
+    }
+
+    /// <summary>Adds how its volumes and buckets are now. This needs no answer of their pools.</summary>
+    public void Write(MetricPage page, DataHealth health)
+    {
+        foreach (VolumeInfo volume in Volumes.Select(usage => usage.Volume!))
+        {
+            DataState state = health.OfVolume(volume.Name.ToString(), volume.PoolId, volume.Parent?.PoolId);
+            page.Gauge("storage_volume_health", DataStates.Legend).Add((int)state, volume.Name.Labels("volume"));
+        }
+
+        foreach ((OwnedBucket bucket, _) in Buckets)
+        {
+            DataState state = health.OfBucket(bucket.Name, PoolsOf(bucket));
+            page.Gauge("storage_bucket_health", DataStates.Legend)
+                .Add((int)state, ("bucket", bucket.Name), ("user", bucket.Owner));
         }
     }
 

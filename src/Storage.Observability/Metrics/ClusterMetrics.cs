@@ -1,6 +1,7 @@
 using Storage.Monitor.Status;
 using Storage.Reactor.Metrics;
 using Storage.Rpc.Admin;
+using DataStates = Storage.Cluster.DataStates;
 using HealthCode = Storage.Cluster.HealthCode;
 using HealthCodes = Storage.Cluster.HealthCodes;
 
@@ -150,6 +151,7 @@ public static class ClusterMetrics
         string redundancy = pool.Type == PoolType.Erasure ? pool.Redundancy : $"{pool.Size}";
         page.Gauge("storage_pool_info", "Its copies, or its data and parity shards")
             .Add(1, of, ("redundancy", redundancy));
+        page.Gauge("storage_pool_health", DataStates.Legend).Add((int)DataStates.Parse(pool.Health), of);
         page.Gauge("storage_pool_pgs", "Its PGs").Add(pool.PgNum, of);
         foreach (string word in PgStates.Words)
         {

@@ -44,7 +44,7 @@ internal sealed class IamRequests(params IIamActions[] actions)
 
     /// <summary>Serves a request whose signature was checked. Its action says which service it is of; the service in
     /// the signature is the client's own choice, and decides no right.</summary>
-    internal async Task HandleAsync(HttpContext context, Caller caller, byte[] body)
+    internal async Task HandleAsync(HttpContext context, Caller caller, byte[] body, RequestOutcome outcome)
     {
         Dictionary<string, string> form = ReadForm(body);
         string name = form.GetValueOrDefault("Action", "");
@@ -58,6 +58,7 @@ internal sealed class IamRequests(params IIamActions[] actions)
         }
 
         var call = new IamCall(row.Service, caller, form, context.Request);
+        IamAudit.Note(outcome, call);
         if (row.Action.NeedsSignature)
         {
             ExpectFitCredentials(call);

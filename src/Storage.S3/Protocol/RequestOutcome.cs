@@ -24,6 +24,9 @@ internal sealed class RequestOutcome
     /// <summary>What was asked for; null if the request did not come so far.</summary>
     internal BucketAccess? Access { get; set; }
 
+    /// <summary>Who has asked for which change of a bucket's settings or an identity; else null.</summary>
+    internal (Caller Caller, string Action, string Subject)? Change { get; set; }
+
     /// <summary>The name of the bucket in its address; empty if there is none, or for a preflight.</summary>
     internal string BucketName { get; set; } = "";
 

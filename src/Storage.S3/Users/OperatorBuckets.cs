@@ -57,6 +57,9 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     /// <summary>The name of the pool for the objects of buckets that have no pool of their own.</summary>
     public string DefaultPool => StorageClasses.PoolOf(client.Map, StorageClasses.Standard)?.Name ?? s_options.DataPool;
 
+    /// <summary>The names of the pools for a bucket's index and for its new objects.</summary>
+    public string[] PoolsOf(OwnedBucket bucket) => [s_options.IndexPool, bucket.Pool ?? DefaultPool];
+
     /// <summary>All pools of the map whose PGs may have something of a bucket; hidden tiers too.</summary>
     public IEnumerable<PoolInfo> Pools =>
         client.Map is { } map

@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Contracts;
+using Storage.Monitor.Status;
 using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Users;
@@ -35,30 +36,42 @@ public sealed class BucketService
         );
 
     /// <summary>Describes a bucket.</summary>
-    public Task<BucketInfo> GetAsync(GetBucketRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(
+    public Task<BucketInfo> GetAsync(GetBucketRequest request, Caller caller, CancellationToken cancellation)
+    {
+        Task<DataHealth?> health = _s3.ReadHealthAsync();
+        return _s3.RunAsync(
             caller,
-            async () => Describe(await _s3.Buckets.FindAsync(S3Fields.Bucket(request.Bucket), cancellation)),
+            async () =>
+                Describe(await _s3.Buckets.FindAsync(S3Fields.Bucket(request.Bucket), cancellation), await health),
             cancellation
         );
+    }
 
     /// <summary>Lists buckets in the order of their names.</summary>
-    public Task<BucketPage> ListAsync(ListBucketsRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(
+    public Task<BucketPage> ListAsync(ListBucketsRequest request, Caller caller, CancellationToken cancellation)
+    {
+        Task<DataHealth?> asked = _s3.ReadHealthAsync();
+        return _s3.RunAsync(
             caller,
             async () =>
             {
                 int size = Pages.SizeOf(request.PageSize);
+                DataHealth? health = await asked;
                 List<OwnedBucket> read = await _s3.Buckets.ListAsync(
                     cancellation,
                     S3Fields.After(request.PageToken),
                     size + 1
                 );
                 (IEnumerable<OwnedBucket> buckets, string next) = S3Fields.Page(read, size, bucket => bucket.Name);
-                return new BucketPage { Buckets = { buckets.Select(Describe) }, NextPageToken = next };
+                return new BucketPage
+                {
+                    Buckets = { buckets.Select(bucket => Describe(bucket, health)) },
+                    NextPageToken = next,
+                };
             },
             cancellation
         );
+    }
 
     /// <summary>Removes an empty bucket.</summary>
     public Task<BucketChange> RemoveAsync(RemoveBucketRequest request, Caller caller, CancellationToken cancellation) =>
@@ -197,6 +210,17 @@ public sealed class BucketService
         );
 
     private static string? PoolOf(string text) => text.Length == 0 ? null : S3Fields.Text(text, "a pool's name", 128);
+
+    private BucketInfo Describe(OwnedBucket bucket, DataHealth? health)
+    {
+        BucketInfo info = Describe(bucket);
+        if (health is not null)
+        {
+            info.Health = health.OfBucket(bucket.Name, _s3.Buckets.PoolsOf(bucket)).Word();
+        }
+
+        return info;
+    }
 
     internal static BucketInfo Describe(OwnedBucket bucket)
     {

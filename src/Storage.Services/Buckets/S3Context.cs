@@ -16,6 +16,9 @@ internal sealed class S3Context(ServiceContext context)
 
     public IObjectClient Client => context.SharedClient;
 
+    /// <summary>See <see cref="ServiceContext.ReadHealthAsync"/>; called on the loop.</summary>
+    public Task<Monitor.Status.DataHealth?> ReadHealthAsync() => context.ReadHealthAsync();
+
     public S3Options Options { get; } = new();
 
     // Two threads may each make one of these. That does no harm: they keep nothing but caches.

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
+using Storage.Monitor.Status;
 using Storage.Volumes;
 
 namespace Storage.Services;
@@ -48,8 +49,19 @@ internal sealed class VolumePageReader
             prefixes = [inside is null ? beginning! : $"{inside}/{beginning}"];
         }
 
+        if ((await context.ReadHealthAsync())?.OfPool(pool) == DataState.Unavailable)
+        {
+            caller.Warn($"pool {pool} is unavailable, so the list may wait; 'storage health' says why");
+        }
+
         var reader = new VolumePageReader(context.Store, readable, request);
         VolumeList page = await reader.FillAsync(pool, prefixes, cancellation);
+        DataHealth? health = await context.ReadHealthAsync(); // anew, if the list has waited
+        foreach ((Contracts.Volume volume, VolumeInfo header) in page.Volumes.Zip(reader._headers))
+        {
+            DataHealthReader.Describe(health, volume, header);
+        }
+
         if (request.FindProtection)
         {
             await new ProtectionService(context).DescribeAsync(page, reader._headers, caller, cancellation);

@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Monitor.Status;
 using Storage.Volumes;
 
 namespace Storage.Services;
@@ -46,8 +47,9 @@ public sealed class VolumeSearch(ServiceContext context)
         List<VolumeName> names = [.. listed.SelectMany(some => some)];
         names.RemoveAll(name => !name.ToString().Contains(text, StringComparison.OrdinalIgnoreCase));
         IEnumerable<VolumeName> shown = (order?.Invoke(names) ?? names).Skip(first).Take(size);
+        DataHealth? health = await context.ReadHealthAsync();
         List<Contracts.Volume?> volumes = await VolumeListing.EachAsync(shown, name =>
-            round.TryAsync(map.FindPool(name.Pool)!, () => DescribeAsync(round.Store, name, cancellation))
+            round.TryAsync(map.FindPool(name.Pool)!, () => DescribeAsync(round.Store, name, health, cancellation))
         );
         return new VolumeMatches(names.Count, [.. volumes.OfType<Contracts.Volume>()], round.Unread);
     }
@@ -55,12 +57,16 @@ public sealed class VolumeSearch(ServiceContext context)
     private static async Task<Contracts.Volume?> DescribeAsync(
         VolumeStore store,
         VolumeName name,
+        DataHealth? health,
         CancellationToken cancellation
     )
     {
         try
         {
-            return VolumeMessages.Describe(await store.GetAsync(name, cancellation));
+            VolumeInfo info = await store.GetAsync(name, cancellation);
+            Contracts.Volume volume = VolumeMessages.Describe(info);
+            DataHealthReader.Describe(health, volume, info);
+            return volume;
         }
         catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
         {

@@ -8,7 +8,8 @@ using Storage.Simulation.Running;
 namespace Storage.Simulation.Checking;
 
 /// <summary>Health is not OK while something is wrong, once the leading monitor has had the time to learn of it. It
-/// names sick disks, which lead no PG, and it calls no sound disk sick.</summary>
+/// has a cause for each OSD that is down. It names sick disks, which lead no PG, and it calls no sound disk sick.
+/// </summary>
 internal sealed class HealthWatch(SimulatedCluster cluster)
 {
     /// <summary>The time in which a disk that crawls is named and relieved.</summary>
@@ -45,9 +46,12 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
             {
                 cluster.Coverage.Count("check.health");
 
+                Diagnosis health = _leader.Health();
+                CheckCauses(health, map);
+
                 // The simulated wall clocks always differ, and that warning must not stand in for others.
                 Require(
-                    _leader.Health().Any(finding => !finding.Is(HealthCodes.MonClockSkew)),
+                    health.Checks.Any(finding => !finding.Is(HealthCodes.MonClockSkew)),
                     $"health is OK, although for {verdict.TotalSeconds} s {wrong}"
                 );
             }
@@ -80,6 +84,17 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
         if (!condition)
         {
             throw new SimulationFailedException(otherwise);
+        }
+    }
+
+    private static void CheckCauses(Diagnosis health, ClusterMap map)
+    {
+        foreach (OsdInfo osd in map.Osds.Where(osd => osd is { IsUp: false, IsIn: true }))
+        {
+            Require(
+                health.Causes.Any(cause => cause.Daemons.Contains(osd.Id.ToString())),
+                $"{osd.Id} is down, and no cause names it: {health.Headline}"
+            );
         }
     }
 
@@ -137,7 +152,7 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
 
         cluster.Coverage.Count(hangs ? "check.hung_disk_named" : "check.slow_disk_named");
         string what = $"the disk of {osd.Name} has {(hangs ? "hung" : "crawled")} for {(int)lasted.TotalSeconds} s";
-        Require(_leader!.Health().Any(Names), $"{what}, and health does not name it");
+        Require(_leader!.Health().Checks.Any(Names), $"{what}, and health does not name it");
         Require(
             (crawls && map.Level < FormatLevel.SickDisks)
                 || cluster.Groups.In(map).All(group => map.Locate(group).Primary != osd.Id),

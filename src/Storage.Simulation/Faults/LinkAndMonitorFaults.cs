@@ -116,7 +116,7 @@ internal sealed class LinkAndMonitorFaults(
         );
         Require(cluster.Leader != suspects[0], "that monitor leads");
 
-        IReadOnlyList<HealthFinding> health = cluster.Leader?.Daemon!.Health() ?? [];
+        IReadOnlyList<HealthFinding> health = cluster.Leader?.Daemon!.Health().Checks ?? [];
         string name = (marked.FirstOrDefault() ?? suspects[0]).Name;
         Require(
             health.Any(check => check.Is(code) && check.Detail[0].Contains(name, StringComparison.Ordinal)),

@@ -39,6 +39,7 @@ public sealed class DashboardPrivilegeTests
     [InlineData("verb=s3 user info&name=alice", false)]
     [InlineData("verb=config set&who=s3&key=k&value=v", false)]
     [InlineData("verb=daemon kill&daemon=mon.a", false)]
+    [InlineData("verb=notify add&name=ops&webhook=http://ops.test/", false)]
     public void AnAdministratorMayDoAllAnOperatorSomeAndAViewerNothing(string form, bool isForOperators)
     {
         Change change = Read(form);
@@ -47,6 +48,13 @@ public sealed class DashboardPrivilegeTests
             (May("viewer", change), May("operator", change), May("admin", change))
         );
     }
+
+    [Fact]
+    public void TheLogsGetAFormWithoutItsSecrets() =>
+        Assert.Equal(
+            "storage notify add ops --webhook=(hidden) --secret=(hidden) --label=Berlin",
+            Read("verb=notify add&name=ops&webhook=http://ops.test/hush&secret=hush&label=Berlin").ToString()
+        );
 
     [Theory]
     [InlineData("cluster r, volumes rw", true)]

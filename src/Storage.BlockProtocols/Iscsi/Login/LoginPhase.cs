@@ -57,6 +57,7 @@ internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
         catch (Exception e) when (StatusOf(e) is { } status)
         {
             Server.RefusedLogins++;
+            Server.ReportRefusal(_hostName, connection.Remote, e.Message);
             Respond(request, 0, status, []);
             connection.EndWhenFlushed(
                 $"the login{(_hostName == "" ? "" : $" of {_hostName}")} is refused: {e.Message}"

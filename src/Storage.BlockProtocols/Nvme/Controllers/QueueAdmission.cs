@@ -133,6 +133,14 @@ internal sealed class QueueAdmission(NvmeConnection connection)
             }
 
             request.Complete(answer.Status, answer.Result);
+            if (
+                answer.Problem is { } why
+                && (answer.Status == NvmeStatus.ConnectInvalidHost || _authentication?.Failure is not null)
+            )
+            {
+                Server.ReportRefusal(connection.Queue.Connect?.HostName ?? "", connection.Remote, why);
+            }
+
             if (answer.Problem is not null)
             {
                 connection.CloseWhenFlushed(answer.Problem);

@@ -116,6 +116,11 @@ internal sealed partial class NvmeConnection : IStreamHandler, IServedConnection
         Queue.OnClosed();
         Server.Remove(this);
         Home?.Dispose();
+        if (Queue.Connect is null && (stream as TlsStream)?.Failure is { } failure)
+        {
+            Server.ReportRefusal("", Remote, $"TLS has failed: {failure}");
+        }
+
         if ((_problem ?? (stream as TlsStream)?.Failure) is { } problem)
         {
             Server.Report(Remote, problem);

@@ -82,7 +82,7 @@ internal sealed class BlocklistVerbs(MapLeader leader)
                 draft.SetFence(client, next);
                 draft.Log(
                     EventLevel.Warn,
-                    "admin",
+                    draft.Author,
                     $"{Name(client, next.Kind)} is fenced for {duration.TotalSeconds:0} s"
                 );
                 return Verdict.Drafted;
@@ -120,7 +120,11 @@ internal sealed class BlocklistVerbs(MapLeader leader)
                 }
 
                 draft.SetFence(client, null);
-                draft.Log(EventLevel.Warn, "admin", $"{Name(client, fence.Kind)} is fenced no longer, by an operator");
+                draft.Log(
+                    EventLevel.Warn,
+                    draft.Author,
+                    $"{Name(client, fence.Kind)} is fenced no longer, by an operator"
+                );
                 return Verdict.Drafted;
             },
             reply

@@ -92,7 +92,7 @@ internal sealed class ConfigVerb(MapLeader leader)
                 draft.SetConfiguration(key, value);
                 draft.Log(
                     EventLevel.Info,
-                    "admin",
+                    draft.Author,
                     value is null ? $"setting {key} removed" : $"setting {key} = {value}"
                 );
                 return Verdict.Drafted;

@@ -106,7 +106,7 @@ internal sealed class CrushVerbs(MapLeader leader)
                 );
                 if (verdict == Verdict.Drafted)
                 {
-                    draft.Log(EventLevel.Info, "admin", "CRUSH map: " + what);
+                    draft.Log(EventLevel.Info, draft.Author, "CRUSH map: " + what);
                 }
 
                 return verdict;

@@ -35,7 +35,7 @@ internal sealed class FlagVerbs(MapLeader leader)
                 }
 
                 draft.SetFlags(set ? draft.Flags | flag : draft.Flags & ~flag);
-                draft.Log(EventLevel.Info, "admin", $"flag {name} {(set ? "set" : "unset")}");
+                draft.Log(EventLevel.Info, draft.Author, $"flag {name} {(set ? "set" : "unset")}");
                 return Verdict.Drafted;
             },
             reply

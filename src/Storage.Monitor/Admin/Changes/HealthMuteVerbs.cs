@@ -76,7 +76,11 @@ internal sealed class HealthMuteVerbs(MapLeader leader, Func<QuorumView> quorum,
                     return Verdict.NoChange;
                 }
 
-                draft.Log(EventLevel.Info, "admin", $"health check {code} {(until is null ? "unmuted" : "muted")}");
+                draft.Log(
+                    EventLevel.Info,
+                    draft.Author,
+                    $"health check {code} {(until is null ? "unmuted" : "muted")}"
+                );
                 return Verdict.Drafted;
             },
             reply,

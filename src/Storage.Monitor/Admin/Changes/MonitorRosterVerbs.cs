@@ -103,7 +103,7 @@ internal sealed class MonitorRosterVerbs(MapLeader leader, Func<QuorumView> quor
                     all = [.. all, new MonitorInfo(id, request.Name, address, adminAddress)];
                     draft.SetMonitors(all);
                     string what = known is null ? "added at" : "moved to";
-                    draft.Log(EventLevel.Info, "admin", $"mon.{request.Name} {what} {address}");
+                    draft.Log(EventLevel.Info, draft.Author, $"mon.{request.Name} {what} {address}");
                     return Verdict.Drafted;
                 },
                 outcome =>
@@ -165,7 +165,7 @@ internal sealed class MonitorRosterVerbs(MapLeader leader, Func<QuorumView> quor
                 }
 
                 draft.SetMonitors(left);
-                draft.Log(EventLevel.Warn, "admin", $"mon.{request.Name} removed by an operator");
+                draft.Log(EventLevel.Warn, draft.Author, $"mon.{request.Name} removed by an operator");
                 return Verdict.Drafted;
             },
             reply,

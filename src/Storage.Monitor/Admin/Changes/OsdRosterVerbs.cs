@@ -103,7 +103,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
                             AutoOut = true,
                         }
                     );
-                    draft.Log(EventLevel.Info, "admin", $"osd.{id} created for disk {uuid}");
+                    draft.Log(EventLevel.Info, draft.Author, $"osd.{id} created for disk {uuid}");
                     return Verdict.Drafted;
                 },
                 outcome =>
@@ -151,7 +151,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
         }
 
         draft.Set(osd with { Uuid = disk });
-        draft.Log(EventLevel.Warn, "admin", $"{id} has disk {disk} in place of {osd.Uuid}");
+        draft.Log(EventLevel.Warn, draft.Author, $"{id} has disk {disk} in place of {osd.Uuid}");
         return Verdict.Drafted;
     }
 
@@ -197,7 +197,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
                 }
 
                 draft.Set(osd with { LostAt = draft.Epoch });
-                draft.Log(EventLevel.Error, "admin", $"{id} declared lost by an operator");
+                draft.Log(EventLevel.Error, draft.Author, $"{id} declared lost by an operator");
                 return Verdict.Drafted;
             },
             reply
@@ -281,7 +281,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
                 draft.Remove(id);
                 draft.Log(
                     EventLevel.Warn,
-                    "admin",
+                    draft.Author,
                     $"{id} purged by an operator"
                         + $"{(verdict.Safe ? "" : $", though {verdict.Groups.Count} pgs may have needed its data")}"
                 );

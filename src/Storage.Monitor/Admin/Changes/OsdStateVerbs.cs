@@ -64,7 +64,7 @@ internal sealed class OsdStateVerbs(MapLeader leader)
                         if (change(draft.FindOsd(new OsdId(id))!) is { } next)
                         {
                             draft.Set(next);
-                            draft.Log(EventLevel.Info, "admin", $"osd.{id} marked {word} by an operator");
+                            draft.Log(EventLevel.Info, draft.Author, $"osd.{id} marked {word} by an operator");
                             changed.Add(id);
                         }
                     }
@@ -108,7 +108,7 @@ internal sealed class OsdStateVerbs(MapLeader leader)
                         if (draft.FindOsd(new OsdId(id)) is { IsUp: true } osd)
                         {
                             draft.MarkDown(osd);
-                            draft.Log(EventLevel.Info, "admin", $"osd.{id} marked down by an operator");
+                            draft.Log(EventLevel.Info, draft.Author, $"osd.{id} marked down by an operator");
                             changed.Add(id);
                         }
                     }

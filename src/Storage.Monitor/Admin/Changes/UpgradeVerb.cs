@@ -52,7 +52,7 @@ internal sealed class UpgradeVerb(MapLeader leader, Func<QuorumView> quorum, Ran
 
                 draft.RaiseLevel(FormatLevel.Newest);
                 message = $"daemons write formats of level {FormatLevel.Newest} from now on";
-                draft.Log(EventLevel.Info, "admin", $"the upgrade is finished: {message}");
+                draft.Log(EventLevel.Info, draft.Author, $"the upgrade is finished: {message}");
                 return Verdict.Drafted;
             },
             reply,

@@ -8,7 +8,7 @@ using Storage.Security;
 namespace Storage.Monitor.Admin;
 
 /// <summary>Stands between the admin API's callers and the monitor. The leader decides each request; what needs the
-/// authority's key is then done here, so that no secret is ever in Raft or in the map. Safe for concurrent
+/// authority's key is then done here, so that this key is never in Raft or in the map. Safe for concurrent
 /// use.</summary>
 internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, TimeProvider time)
 {
@@ -39,6 +39,7 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
         // Who was away for long gets a new certificate, as long as the map has its key.
         if (request.Method is not ("AuthRenew" or "Ready") && peer?.JudgeTime(time.GetUtcNow()) is { } ended)
         {
+            daemon.LoginRefused?.Invoke(peer.Principal.Name, request.From ?? "", ended);
             throw new RefusedException(RefusalReason.NotPermitted, ended);
         }
 
@@ -56,11 +57,24 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
         return request.Method switch
         {
             "NodeProbe" => await PortProbe.AnswerAsync(request.Body, reply, cancellation),
+            "NotifyTest" => await TestAsync(NotifyNameRequest.Parser.ParseFrom(request.Body.Span).Name, cancellation),
             "AuthorityGet" => GiveKeys(AuthorityGetRequest.Parser.ParseFrom(request.Body.Span)),
             _ when authority is null => reply,
             _ => Sign(authority, CertificateReply.Parser.ParseFrom(reply.Span)),
         };
     }
+
+    private async Task<byte[]> TestAsync(string receiver, CancellationToken cancellation) =>
+        (daemon.TestSender is { } sender ? await sender.TestAsync(receiver, cancellation) : "it sends no messages")
+            is { } problem
+            ? throw new RefusedException(
+                RefusalReason.NotAllowedNow,
+                $"mon.{daemon.Name} cannot reach the receiver {receiver}: {problem}"
+            )
+            : new ChangeReply
+            {
+                Message = $"the receiver {receiver} has taken a test from mon.{daemon.Name}",
+            }.ToByteArray();
 
     // Answers are kept under a request's name: nobody gets another caller's, or has another method's signed.
     private static AdminRequest OwnedBy(Principal who, AdminRequest request) =>

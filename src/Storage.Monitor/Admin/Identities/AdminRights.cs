@@ -38,7 +38,8 @@ internal static class AdminRights
         var tenant = new NamespaceRights(rights, map);
         bool isAllowed = method switch
         {
-            "MonStatus" => true,
+            "MonStatus" or "AuditReport" => true,
+            "DataHealth" => rights.Cluster != Access.None || !DataHealthRequest.Parser.ParseFrom(request).NameDamage,
             "PgListInconsistent" => rights.Cluster != Access.None, // an order to an OSD, but only to tell
             "AuthRenew" => AuthKeyRequest.Parser.ParseFrom(request) is var own
                 && own.Name == who.Name
@@ -51,6 +52,10 @@ internal static class AdminRights
             or "AuthCaps"
             or "AuthPassword"
             or "LogNote"
+            or "AuditList"
+            or "NotifyAdd"
+            or "NotifyRemove"
+            or "NotifyTest"
             or "AuthRemove"
             or "AuthoritySwitch"
             or "AuthorityFinish"
@@ -111,7 +116,8 @@ internal static class AdminRights
             "PoolCreate" => PoolRights.NeedsAdmin(map, PoolCreateRequest.Parser.ParseFrom(request)),
             "PoolSet" => PoolRights.NeedsAdmin(map, rights, PoolSetRequest.Parser.ParseFrom(request)),
             "PoolTrashRestore" => PoolRights.NeedsAdmin(map, rights, PoolTrashRestoreRequest.Parser.ParseFrom(request)),
-            "ConfigSet" => ConfigSetRequest.Parser.ParseFrom(request).Key == TrustedProxies.Setting,
+            "ConfigSet" => ConfigSetRequest.Parser.ParseFrom(request).Key is var key
+                && (key == TrustedProxies.Setting || key == KnownSettings.AuditSyslog.Name),
             _ => false,
         };
 }

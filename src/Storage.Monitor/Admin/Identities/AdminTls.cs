@@ -1,10 +1,12 @@
 using System.IO.Pipelines;
+using System.Net.Security;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
+using Storage.Rpc.Admin;
 using Storage.Security;
 
 namespace Storage.Monitor.Admin;
@@ -20,8 +22,12 @@ public sealed record AdminTls(IdentityFolder Identity, ServerCertificate? Certif
     private const int LongestJoin = 16 << 10;
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(10);
 
+    /// <summary>Told of each caller without a valid certificate: whom it claims to be, its IP address, and why it is
+    /// refused.</summary>
+    public Action<string, string, string>? Refused { get; init; }
+
     /// <summary>Who has shown no certificate may ask to join, in few bytes, and nothing else.</summary>
-    internal static Task LimitStrangersAsync(HttpContext call, RequestDelegate next)
+    internal Task LimitStrangersAsync(HttpContext call, RequestDelegate next)
     {
         if (call.Features.Get<ITlsConnectionFeature>() is not { ClientCertificate: null })
         {
@@ -34,6 +40,7 @@ public sealed record AdminTls(IdentityFolder Identity, ServerCertificate? Certif
             return next(call);
         }
 
+        Refused?.Invoke("", AuditText.AddressOf(call.Connection.RemoteIpAddress), "it has shown no certificate");
         call.Response.StatusCode = StatusCodes.Status401Unauthorized;
         return Task.CompletedTask;
     }
@@ -59,7 +66,22 @@ public sealed record AdminTls(IdentityFolder Identity, ServerCertificate? Certif
                 {
                     Credentials own = Identity.Current!;
                     bool isNamed = Uri.CheckHostName(hello.ClientHelloInfo.ServerName) == UriHostNameType.Dns;
-                    return new(own.Trust.ToCallers((isNamed ? Certificate?.Current() : null) ?? own.ForServers));
+                    SslServerAuthenticationOptions options = own.Trust.ToCallers(
+                        (isNamed ? Certificate?.Current() : null) ?? own.ForServers
+                    );
+                    RemoteCertificateValidationCallback judge = options.RemoteCertificateValidationCallback!;
+                    options.RemoteCertificateValidationCallback = (sender, certificate, chain, errors) =>
+                    {
+                        bool isValid = judge(sender, certificate, chain, errors);
+                        if (!isValid)
+                        {
+                            string from = AuditText.AddressOf(hello.Connection.RemoteEndPoint);
+                            Refused?.Invoke(certificate?.Subject ?? "", from, "its certificate is not of this cluster");
+                        }
+
+                        return isValid;
+                    };
+                    return new(options);
                 },
             }
         );

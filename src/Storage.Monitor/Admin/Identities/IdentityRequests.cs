@@ -71,7 +71,7 @@ internal static class IdentityRequests
             draft.Security = made.Next;
             if (made.Event.Length > 0)
             {
-                draft.Log(EventLevel.Info, "admin", made.Event);
+                draft.Log(EventLevel.Info, draft.Author, made.Event);
             }
 
             return Verdict.Drafted;

@@ -87,7 +87,7 @@ internal sealed class NamespaceVerbs(MapLeader leader, Random random)
             {
                 Cluster.PoolInfo pool = draft.FindPool(request.PoolId)!;
                 NameRetirement.OfNamespace(draft, pool, name);
-                draft.Log(EventLevel.Info, "admin", $"the rights to namespace {pool.Name}/{name} have ended");
+                draft.Log(EventLevel.Info, draft.Author, $"the rights to namespace {pool.Name}/{name} have ended");
                 return Verdict.Drafted;
             },
             reply

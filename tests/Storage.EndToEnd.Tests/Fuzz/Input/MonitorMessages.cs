@@ -19,8 +19,9 @@ namespace Storage.Fuzz.Tests.Input;
 internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequests admin, NodeAddress sink)
 {
     public PeerMessage OfClient() =>
-        random.Next(8) switch
+        random.Next(9) switch
         {
+            8 => Spoil(new PeerMessage(MessageType.MonitorCall, SomeCall().Encode())),
             0 => new PeerMessage(MessageType.MonitorPing, random.Bytes(random.Length(100))),
             1 or 2 => Spoil(PeerMessage.Of(MessageType.NewestEpoch, body => Numbered(body))),
             4 => PeerMessage.Of(
@@ -37,6 +38,14 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
                 : Spoil(PeerMessage.Of(MessageType.MapSubscribe, new MapClaim(SomeStamp()).Encode)),
             _ => Spoil(PeerMessage.Of(MessageType.MapSubscribe, new MapSubscribe(SomeEpoch()).Encode)),
         };
+
+    private MonitorCall SomeCall()
+    {
+        string name = random.Word("DataHealth AuditReport");
+        MethodDescriptor method = AdminRequests.Methods.FirstOrDefault(one => one.Name == name && !random.OneIn(4))
+            ?? random.Pick([.. AdminRequests.Methods]);
+        return new MonitorCall((ulong)random.Number(), method.Name, admin.Make(method).ToByteArray());
+    }
 
     public PeerMessage OfOsd(OsdId self, Guid disk)
     {

@@ -1,0 +1,134 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Rpc.Admin;
+
+namespace Storage.Cli.Monitoring;
+
+/// <summary><c>audit</c>: who has changed what.</summary>
+internal static class AuditCommands
+{
+    private const int Page = 1000;
+
+    public static Command Build() =>
+        StorageCommand.Group("audit", "Who has changed what, and whose login was refused.", List());
+
+    private static Verb List()
+    {
+        var text = new Argument<string?>("TEXT")
+        {
+            Description = "A part of the action or of its arguments, such as a volume's name.",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        var who = new Option<string?>("--who") { Description = "An identity, or s3:USER." };
+        var from = new Option<string?>("--from") { Description = "The caller's IP address." };
+        var face = new Option<string?>("--face") { Description = "The way by which the request came." };
+        var result = new Option<string?>("--result") { Description = "How it has ended." };
+        var since = new Option<string?>("--since") { Description = "A moment, or a time before now such as 2h." };
+        var until = new Option<string?>("--until") { Description = "The same, for the end." };
+        var limit = new Option<uint>("--limit")
+        {
+            Description = "How many of the newest entries; 0 for all.",
+            DefaultValueFactory = _ => 100,
+        };
+        face.AcceptOnlyFromAmong(
+            "admin",
+            "command",
+            "api",
+            "dashboard",
+            "s3",
+            "csi",
+            "mirror",
+            "nbd",
+            "iscsi",
+            "nvme",
+            "daemon"
+        );
+        result.AcceptOnlyFromAmong([.. AuditResults.All]);
+        return new Verb(
+            "ls",
+            "The newest entries of the audit log, oldest first.",
+            "storage audit ls vm1",
+            "storage audit ls --result refused --since 2h",
+            "storage audit ls --who s3:alice --limit 0 --json"
+        )
+        {
+            text,
+            who,
+            from,
+            face,
+            result,
+            since,
+            until,
+            limit,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new AuditListRequest
+                {
+                    Text = run.Get(text) ?? "",
+                    Who = run.Get(who) ?? "",
+                    From = run.Get(from) ?? "",
+                    Face = run.Get(face) ?? "",
+                    Result = run.Get(result) ?? "",
+                    SinceUnixMs = MomentOf(run.Get(since)),
+                    UntilUnixMs = MomentOf(run.Get(until)),
+                };
+                AuditListReply all = await ReadAsync(
+                    run,
+                    request,
+                    run.Get(limit) is > 0 and var most ? most : long.MaxValue,
+                    cancellation
+                );
+                run.Print(all, console => Show(all).Print(console));
+                if (all.More && !run.Json)
+                {
+                    ServiceCalls.Warn("older entries match too; --limit 0 shows all");
+                }
+            }
+        );
+    }
+
+    private static async Task<AuditListReply> ReadAsync(
+        Invocation run,
+        AuditListRequest request,
+        long most,
+        CancellationToken cancellation
+    )
+    {
+        var pages = new Stack<AuditListReply>();
+        do
+        {
+            request.Count = (uint)Math.Min(Page, most);
+            pages.Push(await run.Admin.AuditListAsync(request, cancellationToken: cancellation));
+            most -= request.Count;
+            request.BeforeSequence = pages.Peek().Entries.FirstOrDefault()?.Sequence ?? 0;
+        } while (pages.Peek().More && most > 0);
+
+        return new AuditListReply { Entries = { pages.SelectMany(page => page.Entries) }, More = pages.Peek().More };
+    }
+
+    // A date has a hyphen, a slash or a colon, and a duration has none.
+    private static long MomentOf(string? text) =>
+        text is null ? 0
+        : text.AsSpan().ContainsAny("-/:") ? Dates.ParseMoment(text, ServiceCalls.Warn).ToUnixTimeMilliseconds()
+        : DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()
+            - (long)Durations.Parse(text, warn: ServiceCalls.Warn).TotalMilliseconds;
+
+    private static LongTable Show(AuditListReply all)
+    {
+        var table = new LongTable("TIME", "WHO", "FROM", "FACE", "RESULT", "WHAT") { IsPlain = true };
+        foreach (AuditEntry entry in all.Entries)
+        {
+            table.Row(
+                Amount.LocalTime(entry.TimeUnixMs),
+                entry.Who.Length > 0 ? entry.Who : "-",
+                entry.From.Length > 0 ? entry.From : "-",
+                entry.Face,
+                entry.Result + (entry.Count > 1 ? $" ({entry.Count}×)" : ""),
+                AuditText.DeedOf(entry) + (entry.Reason.Length > 0 ? $": {entry.Reason}" : "")
+            );
+        }
+
+        return table;
+    }
+}

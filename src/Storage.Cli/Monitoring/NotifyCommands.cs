@@ -1,0 +1,179 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Monitor.Notifications;
+using Storage.Nodes.Administration;
+using Storage.Rpc.Admin;
+
+namespace Storage.Cli.Monitoring;
+
+/// <summary><c>notify</c>: whom the cluster calls for help.</summary>
+internal static class NotifyCommands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "notify",
+            "Whom the monitors tell of each failure, and of its end.",
+            Add(),
+            List(),
+            Test(),
+            Remove()
+        );
+
+    private static Argument<string> Name() => new("NAME") { Description = "The receiver's name." };
+
+    private static Verb Add()
+    {
+        Argument<string> name = Name();
+        var mail = new Option<string[]>("--mail")
+        {
+            Description = "Send mail there; may be repeated.",
+            HelpName = "ADDRESS",
+        };
+        var replace = new Option<bool>("--replace") { Description = "Change the receiver if its name is taken." };
+        Option<string?> webhook = Text("--webhook", "URL", "Post each message there."),
+            format = Text(
+                "--format",
+                "FORMAT",
+                "json, slack, teams, ntfy or alertmanager. Default: by the URL's host, else json."
+            ),
+            heartbeat = Text(
+                "--heartbeat",
+                "URL",
+                "Call this URL while the monitors have a quorum, so that its silence can alarm you."
+            ),
+            every = Text("--every", "TIME", "Between heartbeats. Default: 1m."),
+            smtp = Text("--smtp", "HOST[:PORT]", "The mail server. Default: each monitor's own host."),
+            from = Text(
+                "--from",
+                "ADDRESS",
+                "The sender. Default: the user if that is an address, else the first recipient."
+            ),
+            user = Text("--smtp-user", "USER", "Log in at the mail server."),
+            secret = Text(
+                "--secret-file",
+                "FILE",
+                "Holds that user's password, or a webhook's bearer token; - for standard input."
+            ),
+            tls = Text(
+                "--tls",
+                "MODE",
+                "For mail: starttls, implicit or none. Default: none on loopback, implicit on port 465, else starttls."
+            ),
+            label = Text("--label", "TEXT", "What messages call this cluster.");
+        return new Verb(
+            "add",
+            "Adds a receiver: a webhook, mail addresses or a heartbeat.",
+            "storage notify add chat --webhook https://hooks.slack.com/services/T0/B0/XXXX",
+            "storage notify add ops --mail ops@example.org --smtp mail.example.org --label Berlin",
+            "storage notify add alive --heartbeat https://watch.example.org/ping/storage"
+        )
+        {
+            name,
+            webhook,
+            format,
+            mail,
+            smtp,
+            from,
+            user,
+            secret,
+            tls,
+            heartbeat,
+            every,
+            label,
+            replace,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                Receiver receiver = new ReceiverChoices(run.Get(name))
+                {
+                    Webhook = run.Get(webhook),
+                    Format = run.Get(format),
+                    Heartbeat = run.Get(heartbeat),
+                    Every = run.Get(every),
+                    Mail = run.Get(mail) ?? [],
+                    From = run.Get(from),
+                    Smtp = run.Get(smtp),
+                    User = run.Get(user),
+                    Secret = run.Get(secret) is { } file
+                        ? UserText.Decode(UserText.ReadFileOrInput(file, 4096)).TrimEnd('\r', '\n')
+                        : null,
+                    Tls = run.Get(tls),
+                    Label = run.Get(label),
+                }.ToReceiver();
+                var request = new NotifyAddRequest { Receiver = receiver, Replace = run.Get(replace) };
+                run.Print(
+                    await run.Admin.NotifyAddAsync(request, cancellationToken: cancellation),
+                    $"receiver {receiver.Name} ({receiver.Kind}) is {ReceiverRules.TargetOf(receiver)}; "
+                        + $"'storage notify test {receiver.Name}' tries it"
+                );
+            }
+        );
+
+        static Option<string?> Text(string option, string value, string description) =>
+            new(option) { Description = description, HelpName = value };
+    }
+
+    private static Verb List() =>
+        new Verb("ls", "The receivers, and whether their messages arrive. Shows no secret.", "storage notify ls").Does(
+            async (run, cancellation) =>
+            {
+                NotifyListReply reply = await run.Admin.NotifyListAsync(
+                    new NotifyListRequest(),
+                    cancellationToken: cancellation
+                );
+                var table = new LongTable("NAME", "KIND", "TARGET", ">WAITING", "PROBLEM");
+                foreach (ReceiverInfo one in reply.Receivers)
+                {
+                    table.Row(
+                        one.Receiver.Name,
+                        one.Receiver.Kind,
+                        ReceiverRules.TargetOf(one.Receiver),
+                        one.Waiting,
+                        one.Problem.Length > 0 ? one.Problem : "-"
+                    );
+                }
+
+                run.Print(reply, table.Print);
+            }
+        );
+
+    private static Verb Test()
+    {
+        Argument<string> name = Name();
+        return new Verb(
+            "test",
+            "Has a monitor send a test, and waits for the receiver's answer.",
+            "storage notify test ops"
+        )
+        {
+            name,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                ChangeReply reply = await run.Admin.NotifyTestAsync(
+                    new NotifyNameRequest { Name = run.Get(name) },
+                    cancellationToken: cancellation
+                );
+                run.Print(reply, reply.Message);
+            }
+        );
+    }
+
+    private static Verb Remove()
+    {
+        Argument<string> name = Name();
+        return new Verb("rm", "Removes a receiver, and the messages that wait for it.", "storage notify rm ops")
+        {
+            name,
+        }.Does(
+            async (run, cancellation) =>
+                run.Print(
+                    await run.Admin.NotifyRemoveAsync(
+                        new NotifyNameRequest { Name = run.Get(name) },
+                        cancellationToken: cancellation
+                    ),
+                    $"receiver {run.Get(name)} is removed"
+                )
+        );
+    }
+}

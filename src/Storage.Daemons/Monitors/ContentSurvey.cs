@@ -1,0 +1,79 @@
+using System.Diagnostics;
+using Storage.Contracts;
+using Storage.Monitor;
+using Storage.Monitor.Status;
+using Storage.Observability;
+using Storage.Services;
+
+namespace Storage.Daemons.Monitors;
+
+/// <summary>Reads in the pools what health needs to say who suffers. The leader counts, and the others copy its counts,
+/// because the failure that makes one of them lead may also stop the pools.</summary>
+internal sealed class ContentSurvey(ClusterObserver view, MonitorDaemon daemon)
+{
+    private const int RestPerWork = 50;
+    private static readonly TimeSpan s_longestRest = TimeSpan.FromMinutes(5);
+
+    private readonly Lock _lock = new();
+    private long _namedAt;
+
+    public async Task CountVolumesAsync(CancellationToken cancellation)
+    {
+        var watch = Stopwatch.StartNew();
+        Dictionary<long, int> counts = view.LastPicture?.Pools.Where(pool => pool.HasVolumes)
+            .ToDictionary(pool => pool.Id, pool => (int)pool.Volumes)
+            ?? [];
+        if (daemon.IsLeader)
+        {
+            foreach (
+                (long pool, int count) in await (await view.OpenDataAsync(cancellation)).CountVolumesAsync(cancellation)
+            )
+            {
+                counts[pool] = count;
+            }
+        }
+
+        Change(contents => contents with { Volumes = counts });
+        await RestAsync(watch, cancellation);
+    }
+
+    // The search reads whole indexes of buckets, so it is repeated only when the damage has changed, or seldom.
+    public async Task NameDamageAsync(CancellationToken cancellation)
+    {
+        long objects = view.LastPicture is ClusterPicture { Status.Recovery: var recovery }
+            ? (long)(recovery.LostObjects + recovery.UnfoundObjects)
+            : 0;
+        if (!daemon.IsLeader || objects == 0)
+        {
+            Change(contents => contents with { Damage = null });
+            return;
+        }
+
+        if (daemon.Contents.Damage?.Objects == objects && Stopwatch.GetElapsedTime(_namedAt) < 12 * s_longestRest)
+        {
+            return;
+        }
+
+        var watch = Stopwatch.StartNew();
+        LossList found = await (await view.OpenClientAsync(cancellation)).CallAsync(services =>
+            services.Losses.ListAsync(new LossRequest(), Caller.Self, cancellation)
+        );
+        var damage = new NamedDamage(objects, Names(loss => loss.Volume.Split('@')[0]), Names(loss => loss.Bucket));
+        Change(contents => contents with { Damage = found.IncompletePgs.Count == 0 ? damage : null });
+        _namedAt = Stopwatch.GetTimestamp();
+        await RestAsync(watch, cancellation);
+
+        string[] Names(Func<Loss, string> of) => [.. found.Losses.Select(of).Where(name => name.Length > 0).Distinct()];
+    }
+
+    private static Task RestAsync(Stopwatch work, CancellationToken cancellation) =>
+        Task.Delay(new TimeSpan(Math.Min(work.Elapsed.Ticks * RestPerWork, s_longestRest.Ticks)), cancellation);
+
+    private void Change(Func<PoolContents, PoolContents> change)
+    {
+        lock (_lock)
+        {
+            daemon.Contents = change(daemon.Contents);
+        }
+    }
+}

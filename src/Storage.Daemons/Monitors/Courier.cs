@@ -1,0 +1,239 @@
+using System.Diagnostics;
+using Storage.Cluster;
+using Storage.Monitor;
+using Storage.Monitor.Notifications;
+using Storage.Observability;
+using Storage.Rpc.Admin;
+
+namespace Storage.Daemons.Monitors;
+
+/// <summary>Carries notices to their receivers, and the audit log to syslog, from a monitor's process. Each receiver
+/// has a task of its own, so one that hangs holds up nobody else. A message is sent until it is taken, and so may come
+/// twice if the leader dies in between.</summary>
+internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon) : ITestSender, IAsyncDisposable
+{
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_betweenRepeats = TimeSpan.FromMinutes(1);
+
+    private readonly Lazy<NoticeSender> _sender = new(() => new NoticeSender(s_patience));
+    private readonly QuorumCalls _quorumCalls = new(view.Folder);
+    private readonly Dictionary<string, Route> _routes = [];
+
+    private Outbox Outbox => new(daemon.State.Records);
+
+    /// <summary>Starts what is due, and waits for none of it.</summary>
+    public async Task TickAsync(CancellationToken ending)
+    {
+        List<(string Name, Func<Route, Task<string?>> Serve)> wanted =
+        [
+            .. Outbox.Receivers.Select(receiver =>
+                (receiver.Name, (Func<Route, Task<string?>>)(route => ServeAsync(receiver, route, ending)))
+            ),
+        ];
+        if (KnownSettings.AuditSyslog.In(daemon.Map) is { } server)
+        {
+            wanted.Add((Outbox.Syslog, route => ForwardAuditAsync(server, route, ending)));
+        }
+
+        foreach (
+            (string name, Route gone) in _routes
+                .Where(route => route.Value.Work.IsCompleted && !wanted.Exists(one => one.Name == route.Key))
+                .ToArray()
+        )
+        {
+            _routes.Remove(name);
+            await gone.Work;
+        }
+
+        foreach ((string name, Func<Route, Task<string?>> serve) in wanted)
+        {
+            Route route = _routes.TryGetValue(name, out Route? known) ? known : _routes[name] = new Route();
+            if (route.Work is { IsCompleted: true } last)
+            {
+                route.Work = Task.Run(() => RunAsync(route, serve, ending), CancellationToken.None);
+                await last; // so that an unexpected failure is logged
+            }
+        }
+
+        daemon.Deliveries = new DeliveryHealth(
+            DeliveryHealth.None.Problems.AddRange(
+                from route in _routes
+                let problem = route.Value.Problem
+                where problem is not null
+                select KeyValuePair.Create(route.Key, (problem.Item1, problem.Item2))
+            )
+        );
+    }
+
+    /// <inheritdoc/>
+    public async Task<string?> TestAsync(string receiver, CancellationToken cancellation)
+    {
+        long now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        var test = new Notice
+        {
+            Kind = NoticeKind.Test,
+            TimeUnixMs = now,
+            BeganUnixMs = now,
+            Cause = new HealthCause { Id = "test", What = $"mon.{daemon.Name} reaches the receiver {receiver}" },
+        };
+
+        // The leader has found the receiver, but this monitor may be a moment behind.
+        for (int i = 0; i < 20 && Outbox.Find(receiver) is null; i++)
+        {
+            await Task.Delay(100, cancellation);
+        }
+
+        return Outbox.Find(receiver) is { } found
+            ? await SendAsync(found, test, cancellation)
+            : "this monitor does not know it yet";
+    }
+
+    /// <summary>Waits for the tasks, which the token of <see cref="TickAsync"/> has ended.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await Task.WhenAll(_routes.Values.Select(route => route.Work))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_sender.IsValueCreated)
+        {
+            _sender.Value.Dispose();
+        }
+    }
+
+    private static async Task RunAsync(Route route, Func<Route, Task<string?>> serve, CancellationToken ending)
+    {
+        if (await serve(route) is not { } reason)
+        {
+            route.Problem = null;
+            return;
+        }
+
+        int tries = (route.Problem?.Item2 ?? 0) + 1;
+        route.Problem = new(reason, tries);
+        await Task.Delay(TimeSpan.FromSeconds(Math.Min(2 * tries, s_longestPause.TotalSeconds)), ending);
+    }
+
+    // Returns why the receiver has not taken something, or null.
+    private async Task<string?> ServeAsync(Receiver receiver, Route route, CancellationToken ending)
+    {
+        if (receiver.Kind == ReceiverRules.Heartbeat)
+        {
+            return await RepeatAsync(
+                receiver,
+                route,
+                TimeSpan.FromSeconds(receiver.EverySeconds),
+                () => [new Notice()],
+                ending
+            );
+        }
+
+        if (
+            await _quorumCalls.ServeAsync(receiver.Name, daemon.Alarm, view, notice =>
+                SendAsync(receiver, notice, ending)
+            ) is
+            { } problem
+        )
+        {
+            return problem;
+        }
+
+        route.Sent = Math.Max(route.Sent, Outbox.SentTo(receiver.Name));
+        foreach (
+            Notice notice in daemon.IsLeader ? Outbox.DueFor(receiver, route.Sent).TakeWhile(_ => daemon.IsLeader) : []
+        )
+        {
+            if (await SendAsync(receiver, notice, ending) is { } refusal)
+            {
+                return refusal;
+            }
+
+            daemon.Request(Outbox.NoteSent(receiver.Name, route.Sent = notice.Sequence));
+        }
+
+        // Alertmanager forgets its alerts when it is restarted.
+        return receiver.Kind == ReceiverRules.Alertmanager
+            ? await RepeatAsync(
+                receiver,
+                route,
+                s_betweenRepeats,
+                () => Outbox.Open.Where(open => open.Sequence <= route.Sent),
+                ending
+            )
+            : null;
+    }
+
+    private async Task<string?> RepeatAsync(
+        Receiver receiver,
+        Route route,
+        TimeSpan every,
+        Func<IEnumerable<Notice>> notices,
+        CancellationToken ending
+    )
+    {
+        if (!daemon.IsLeader || (route.RepeatedAt is { } last && Stopwatch.GetElapsedTime(last) < every))
+        {
+            return null;
+        }
+
+        foreach (Notice notice in notices())
+        {
+            if (await SendAsync(receiver, notice, ending) is { } refusal)
+            {
+                return refusal;
+            }
+        }
+
+        route.RepeatedAt = Stopwatch.GetTimestamp();
+        return null;
+    }
+
+    private Task<string?> SendAsync(Receiver receiver, Notice notice, CancellationToken cancellation) =>
+        _sender.Value.TrySendAsync(receiver, new NoticeText(notice, view.Map.Fsid, receiver.Label), cancellation);
+
+    private async Task<string?> ForwardAuditAsync(Uri server, Route route, CancellationToken ending)
+    {
+        route.Sent = Math.Max(route.Sent, Outbox.SentTo(Outbox.Syslog));
+        while (daemon.IsLeader && route.Sent < daemon.State.Audit.Last)
+        {
+            var request = new AuditListRequest
+            {
+                AfterSequence = route.Sent,
+                Count = server.Scheme == "udp" ? 100U : 1000U,
+            };
+            AuditListReply next = await view.Admin.AuditListAsync(request, cancellationToken: ending);
+            using var limit = CancellationTokenSource.CreateLinkedTokenSource(ending);
+            limit.CancelAfter(s_patience);
+            try
+            {
+                await SyslogSender.SendAsync(server, next.Entries, view.Map.Fsid, limit.Token);
+            }
+            catch (Exception e) when (!ending.IsCancellationRequested)
+            {
+                return e is OperationCanceledException ? $"no answer within {s_patience.TotalSeconds:0} s" : e.Message;
+            }
+
+            if (next.Entries is not [.., var last])
+            {
+                break;
+            }
+
+            daemon.Request(Outbox.NoteSent(Outbox.Syslog, route.Sent = last.Sequence));
+            await Task.Delay(100, ending); // datagrams that come at once overflow their receiver
+        }
+
+        return null;
+    }
+
+    private sealed class Route
+    {
+        public Task Work { get; set; } = Task.CompletedTask;
+
+        /// <summary>How far this process has served it, which the monitors may not have stored yet.</summary>
+        public ulong Sent { get; set; }
+
+        public long? RepeatedAt { get; set; }
+
+        /// <summary>Why the last try has failed, and how many in a row have; null if it has not.</summary>
+        public Tuple<string, int>? Problem { get; set; }
+    }
+}

@@ -1,0 +1,93 @@
+using Storage.Cluster;
+using Storage.Monitor.Quorum;
+using Storage.Monitor.Status;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Notifications;
+
+/// <summary>Notices that no leader can store a call for help. Of the monitors that still hear each other, the one with
+/// the lowest id then calls. So does a leader that has halted the map.</summary>
+internal sealed class QuorumAlarm(
+    MonitorContext context,
+    MonitorRoster roster,
+    RaftDriver driver,
+    BulletinExchange bulletins
+)
+{
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(25);
+
+    /// <summary>What this monitor has to tell; null while it has a leader, or another monitor tells.</summary>
+    public Notice? Raised { get; private set; }
+
+    public void Tick()
+    {
+        if (context.Leader is { IsLeading: true, Halt: { Reason: RefusalReason.NotAllowedNow } halt })
+        {
+            Raised ??= Begin(
+                context.UnixMilliseconds,
+                new HealthCause
+                {
+                    Id = HealthCodes.MonStateOld.Name,
+                    What = halt.Message,
+                    NextStep = "run 'storage health --detail'",
+                }
+            );
+            return;
+        }
+
+        TimeSpan lasted = context.Loop.Now - driver.LeaderlessSince;
+        if (!context.Raft.Leader.IsNone || lasted < s_patience)
+        {
+            Raised = null;
+            return;
+        }
+
+        ILookup<bool, Cluster.MonitorInfo> heard = roster.Monitors.ToLookup(monitor =>
+            bulletins.Of(monitor.Id) is not null
+        );
+        if (Raised is not null || heard[true].Any(monitor => monitor.Id < context.Id))
+        {
+            return;
+        }
+
+        // The others go on without a monitor whose disk hangs, or whose history differs.
+        bool isLeftOut = driver.IsStalled || roster.Monitors.Any(monitor => bulletins.IsForked(monitor.Id));
+        if (isLeftOut && 2 * (heard[true].Count() - 1) > roster.Monitors.Count)
+        {
+            return;
+        }
+
+        // A monitor that is cut off cannot know whether the others have a quorum.
+        string[] silent = [.. heard[false].Select(monitor => "mon." + monitor.Name)];
+        long began = context.UnixMilliseconds - (long)lasted.TotalMilliseconds;
+        Raised = Begin(
+            began,
+            new HealthCause
+            {
+                Id = "quorum",
+                What =
+                    $"mon.{context.Name} has no quorum since {CauseText.Time(began, context.UnixMilliseconds)}"
+                    + (silent.Length > 0 ? $", and does not hear {CauseText.Join(silent)}" : ""),
+                Effect = "without a quorum, nothing can be changed and no failure is handled",
+                NextStep =
+                    "run 'storage mon status'. Start the missing monitors with 'storage node start' on their nodes, "
+                    + "and check the network between them",
+                Daemons = { silent },
+            }
+        );
+    }
+
+    private Notice Begin(long began, HealthCause cause) =>
+        new()
+        {
+            Kind = NoticeKind.Began,
+            TimeUnixMs = context.UnixMilliseconds,
+            BeganUnixMs = began,
+            Cause = new HealthCause(cause)
+            {
+                Severity = HealthStatus.Err,
+                SinceUnixMs = began,
+                Harm = DataState.Unknown.Word(),
+            },
+        };
+}

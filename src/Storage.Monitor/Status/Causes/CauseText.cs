@@ -1,0 +1,76 @@
+using System.Globalization;
+using Storage.Cluster;
+
+namespace Storage.Monitor.Status;
+
+/// <summary>The words in which causes tell of times, and of those who suffer.</summary>
+internal sealed class CauseText(ClusterMap map, QuorumView quorum)
+{
+    private const int MostNamed = 3;
+
+    /// <summary>Joins the first few names, as in <c>a, b and c</c>.</summary>
+    public static string Join(IEnumerable<string> names)
+    {
+        string[] all = [.. names];
+        string[] shown = all.Length > MostNamed + 1 ? [.. all[..MostNamed], $"{all.Length - MostNamed} more"] : all;
+        return shown.Length < 2 ? string.Concat(shown) : $"{string.Join(", ", shown[..^1])} and {shown[^1]}";
+    }
+
+    /// <summary>A time of the last hours by the clock alone, and an earlier one with its date.</summary>
+    public string Time(long unixMilliseconds) => Time(unixMilliseconds, quorum.UnixMilliseconds);
+
+    /// <summary>The same, seen from some moment.</summary>
+    public static string Time(long unixMilliseconds, long now) =>
+        DateTimeOffset
+            .FromUnixTimeMilliseconds(unixMilliseconds)
+            .ToString(
+                now - unixMilliseconds < 12 * TimeSpan.MillisecondsPerHour ? "HH:mm 'UTC'" : "yyyy-MM-dd HH:mm 'UTC'",
+                CultureInfo.InvariantCulture
+            );
+
+    /// <summary>Says who suffers; empty if nobody does. Missing copies are told only while clients go on.</summary>
+    /// <param name="harms">Pools by their ids; one may stand more than once.</param>
+    public string Effect(IEnumerable<KeyValuePair<long, DataState>> harms)
+    {
+        ILookup<DataState, PoolInfo> pools = harms
+            .AggregateBy(harm => harm.Key, DataState.Healthy, (worst, harm) => worst.Or(harm.Value))
+            .ToLookup(harm => harm.Value, harm => map.FindPool(harm.Key)!);
+        string[] felt =
+        [
+            .. Tell(DataState.Unavailable, hit => $"reads and writes to {Users(hit)} wait"),
+            .. Tell(DataState.ReadOnly, hit => $"writes to {Users(hit)} wait"),
+            .. Tell(DataState.Full, hit => $"writes to {Users(hit)} fail if they need new space"),
+            .. Tell(DataState.Damaged, hit => $"some data in {Names(hit)} cannot be read"),
+        ];
+        return string.Join(
+            "; ",
+            felt.Length > 0
+                ? felt
+                : Tell(DataState.Degraded, hit => $"clients go on, with less redundancy in {Names(hit)}")
+        );
+
+        string[] Tell(DataState state, Func<PoolInfo[], string> words) =>
+            pools.Contains(state) ? [words([.. pools[state]])] : [];
+    }
+
+    private static string Names(PoolInfo[] pools) =>
+        $"{(pools.Length == 1 ? "pool" : "pools")} {Join(pools.Select(pool => pool.Name))}";
+
+    private string Users(PoolInfo[] pools)
+    {
+        PoolInfo[] ofVolumes = [.. pools.Where(pool => VolumesIn(pool) > 0)],
+            ofBuckets = [.. pools.Except(ofVolumes).Where(ProtectedPools.IsOfS3)],
+            others = [.. pools.Except(ofVolumes).Except(ofBuckets)];
+        string?[] parts =
+        [
+            ofVolumes.Length == 0
+                ? null
+                : $"{HealthReport.Plural(ofVolumes.Sum(VolumesIn), "volume")} in {Names(ofVolumes)}",
+            others.Length == 0 ? null : Names(others),
+            ofBuckets.Length == 0 ? null : $"the buckets in {Names(ofBuckets)}",
+        ];
+        return string.Join(" and to ", parts.OfType<string>());
+    }
+
+    private int VolumesIn(PoolInfo pool) => quorum.Contents.Volumes.GetValueOrDefault(pool.Id);
+}

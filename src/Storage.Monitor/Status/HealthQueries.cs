@@ -1,0 +1,112 @@
+using Storage.Cluster;
+using Storage.Monitor.Admin;
+using Storage.Monitor.Core;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Status;
+
+/// <summary>The admin methods that tell of health.</summary>
+internal sealed class HealthQueries(MapState state, MapLeader leader, Func<QuorumView> quorum, Func<TimeSpan> clock)
+{
+    private (DataHealthReply Reply, NamedDamage? Damage, Epoch Epoch, TimeSpan Until)? _lastData;
+
+    /// <summary>Adds the methods.</summary>
+    public void AddTo(AdminVerbs verbs)
+    {
+        verbs.Query<HealthRequest>("Health", request => Describe(request.Detail));
+        verbs.Query<DataHealthRequest>("DataHealth", DescribeData);
+    }
+
+    /// <summary>Finds out what is wrong now.</summary>
+    public Diagnosis Diagnose() => Diagnosis.Make(state, leader.Statistics, quorum(), leader.Policy, clock());
+
+    /// <summary>Answers <c>Health</c>.</summary>
+    public HealthReply Describe(bool detail)
+    {
+        Diagnosis found = Diagnose();
+        return new HealthReply
+        {
+            Status = (HealthStatus)HealthReport.Worst(found.Checks),
+            Epoch = state.Epoch.Value,
+            Headline = found.Headline,
+            Causes = { found.Causes.Select(ToProto) },
+            Checks = { found.Checks.Select(finding => ToProto(finding, detail)) },
+        };
+    }
+
+    /// <summary>A cause as the admin API has it.</summary>
+    public static HealthCause ToProto(Cause cause) =>
+        new()
+        {
+            Id = cause.Id,
+            Severity = (HealthStatus)cause.Level,
+            What = cause.What,
+            Effect = cause.Effect,
+            NextStep = cause.NextStep,
+            SinceUnixMs = cause.Since,
+            Daemons = { cause.Daemons },
+            Things = { cause.Things },
+            Harm = cause.Harm.Word(),
+            Codes = { cause.Checks.Select(check => check.Code).Distinct() },
+            Muted = cause.IsMuted,
+        };
+
+    private static HealthCheck ToProto(HealthFinding finding, bool detail) =>
+        new()
+        {
+            Code = finding.Code,
+            Severity = (HealthStatus)finding.Level,
+            Summary = finding.Summary,
+            Count = (ulong)finding.Count,
+            Muted = finding.IsMuted,
+            Detail = { detail ? finding.Detail : [] },
+        };
+
+    // Every tenant may ask, and an answer goes through all PGs. So it is kept for a time that grows with their number.
+    private DataHealthReply DescribeData(DataHealthRequest request)
+    {
+        if (_lastData is not { } last || last.Epoch != state.Epoch || clock() >= last.Until)
+        {
+            _lastData = last = JudgeData();
+        }
+
+        DataHealthReply reply = last.Reply.Clone();
+        if (request.NameDamage && last.Damage is { } damage)
+        {
+            reply.DamageIsNamed = true;
+            reply.DamagedVolumes.Add(damage.Volumes);
+            reply.DamagedBuckets.Add(damage.Buckets);
+        }
+
+        return reply;
+    }
+
+    private (DataHealthReply, NamedDamage?, Epoch, TimeSpan) JudgeData()
+    {
+        ClusterMap map = state.Map!.WithoutTrash;
+        PgView[] views = [.. leader.Statistics.Views(map, clock(), leader.Policy.StaleAfter)];
+        var states = new PoolStates(map, leader.Statistics, views, leader.Policy.FullRatio);
+        var reply = new DataHealthReply
+        {
+            Pools =
+            {
+                map.VisiblePools.Select(pool => new PoolHealth
+                {
+                    Id = pool.Id,
+                    Name = pool.Name,
+                    Service = states.ServiceOf(pool.Id).Word(),
+                    Damaged = states.Damaged.Contains(pool.Id),
+                }),
+            },
+        };
+        NamedDamage? damage = quorum().Contents.Damage;
+        bool isCurrent =
+            damage?.Objects == views.Sum(view => view.Report?.LostObjects + view.Report?.UnfoundObjects ?? 0);
+        return (
+            reply,
+            isCurrent ? damage : null,
+            state.Epoch,
+            clock() + TimeSpan.FromMilliseconds(views.Length / 10.0)
+        );
+    }
+}

@@ -1,0 +1,56 @@
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Rpc.Admin;
+
+namespace Storage.Observability;
+
+/// <summary>A notice in words, as one receiver gets it.</summary>
+/// <param name="Notice">The notice.</param>
+/// <param name="Cluster">The cluster's UUID.</param>
+/// <param name="Label">What the receiver calls the cluster; empty for the beginning of its UUID.</param>
+public sealed record NoticeText(Notice Notice, Guid Cluster, string Label)
+{
+    /// <summary>What messages call the cluster.</summary>
+    public string ClusterName => Label.Length > 0 ? Label : $"Storage {Cluster.ToString()[..8]}";
+
+    /// <summary>The same in all messages about one cause, from its beginning to its end.</summary>
+    public string Thread =>
+        $"{Cluster:N}.{Notice.BeganUnixMs}.{Crc32C.Compute(System.Text.Encoding.UTF8.GetBytes(Notice.Cause.Id)):x8}";
+
+    /// <summary>The same only if a message is sent twice.</summary>
+    public string Id => Notice.Kind == NoticeKind.Began ? Thread : $"{Thread}.{Event}{Notice.Sequence}";
+
+    /// <summary><c>began</c>, <c>worse</c>, <c>ended</c>, <c>replaced</c> or <c>test</c>.</summary>
+    public string Event => Notice.Kind.ToString().ToLowerInvariant();
+
+    /// <summary>Whether the cause is over, or goes on under another name.</summary>
+    public bool IsOver => Notice.Kind is NoticeKind.Ended or NoticeKind.Replaced;
+
+    /// <summary>One line.</summary>
+    public string Title =>
+        $"[{ClusterName}] "
+        + Notice.Kind switch
+        {
+            NoticeKind.Began => $"{(IsCritical(Notice.Cause) ? "CRITICAL" : "WARNING")}: {Notice.Cause.Sentence}",
+            NoticeKind.Worse => $"WORSE: {Notice.Cause.Sentence}",
+            NoticeKind.Test => $"TEST: {Notice.Cause.What}",
+            _ => $"{(Notice.GivenUp ? "GIVEN UP" : "RESOLVED")}: {Notice.Cause.What}",
+        };
+
+    /// <summary>What follows the title.</summary>
+    public string Body =>
+        Notice.Kind == NoticeKind.Test ? "Nothing is wrong."
+        : !IsOver ? $"What to do: {Notice.Cause.NextStep}.\n'storage health --detail' has all details."
+        : (
+            Notice.GivenUp
+                ? "Its OSDs are still down, but an operator has marked them out."
+                : $"This has ended after {Length}."
+        ) + (Notice.Headline.Length == 0 ? "\nThe cluster is healthy." : $"\nHealth now says: {Notice.Headline}.");
+
+    private string Length =>
+        Durations.Rough(TimeSpan.FromMilliseconds(Math.Max(0, Notice.TimeUnixMs - Notice.BeganUnixMs)));
+
+    /// <summary>Whether a cause is an error, or harms clients.</summary>
+    public static bool IsCritical(HealthCause cause) =>
+        cause.Severity == HealthStatus.Err || DataStates.Parse(cause.Harm) >= DataState.Damaged;
+}

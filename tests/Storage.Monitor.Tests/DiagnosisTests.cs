@@ -1,0 +1,324 @@
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Monitor.Core;
+using Storage.Monitor.Sickness;
+using Storage.Monitor.Status;
+using Storage.Rpc.Admin;
+using Xunit;
+using MonitorInfo = Storage.Cluster.MonitorInfo;
+
+namespace Storage.Monitor.Tests;
+
+/// <summary>The first line of health: which cause it names, and who suffers. Host N has the OSDs N and N + 4.</summary>
+public sealed class DiagnosisTests
+{
+    private readonly CoreHarness _core = new(osds: 8, hosts: 4);
+    private readonly HashSet<int> _full = [];
+    private string[] _inQuorum = ["a", "b"];
+    private PoolContents _contents = new(new Dictionary<long, int> { [2] = 12 });
+    private Func<PgStatistics, PgStatistics> _edit = group => group;
+
+    public DiagnosisTests()
+    {
+        _core.Admin("PoolCreate", new PoolCreateRequest { Name = "vms", PgNum = 16 });
+        _core.Admin(
+            "PoolCreate",
+            new PoolCreateRequest
+            {
+                Name = "cold",
+                PgNum = 16,
+                Size = 4,
+                MinSize = 4,
+            }
+        );
+        _core.Change(draft =>
+            draft.SetMonitors([.. _core.Map.Monitors, new MonitorInfo(2, "b", new NodeAddress("osd2", 6789), default)])
+        );
+    }
+
+    [Fact]
+    public void AHealthyClusterHasNoCause()
+    {
+        Diagnosis health = Look();
+
+        Assert.Equal(("", 0, 0), (health.Headline, health.Causes.Count, health.Checks.Count));
+    }
+
+    [Fact]
+    public void ADeadHostIsOneCauseAndItsConsequencesStandBelowIt()
+    {
+        Gateway("nbd.host3:10809", "host3", GatewayState.Down);
+        Kill(3, 7);
+        _core.Admin("OsdSetFlag", new OsdFlagRequest { Flag = "noscrub" });
+
+        Diagnosis health = Look();
+
+        Assert.Equal("host3 is down since 17:46 UTC; writes to 12 volumes in pool cold wait", health.Headline);
+        Assert.Equal(["host/host3", "OSDMAP_FLAGS"], health.Causes.Select(cause => cause.Id));
+        Assert.Equal(["osd.3", "osd.7", "nbd.host3:10809"], health.Causes[0].Daemons);
+        Assert.Contains("'storage osd out 3 7'", health.Causes[0].NextStep, StringComparison.Ordinal);
+        Assert.Equal(["OSD_DOWN", "GATEWAY_DOWN"], health.Checks.Take(2).Select(check => check.Code));
+        Assert.Equal(["PG_AVAILABILITY", "PG_DEGRADED"], health.Checks.Skip(2).Take(2).Select(c => c.Code).Order());
+    }
+
+    [Fact]
+    public void AHostWhoseMonitorAnswersIsNotCalledDown()
+    {
+        Kill(2, 6);
+        Assert.StartsWith("osd.2 and osd.6 on host2 are down since", Look().Headline, StringComparison.Ordinal);
+
+        _inQuorum = ["a"];
+        Assert.Equal(["osd.2", "osd.6", "mon.b"], Assert.Single(Look().Causes).Daemons);
+        Assert.StartsWith("host2 is down since", Look().Headline, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(GatewayState.Down, "host3 is down since")]
+    [InlineData(GatewayState.Up, "all OSDs of the fast device 00000009 (NVMe 7) on host3 are down since")]
+    public void AFastDeviceIsBlamedOnlyWhileItsHostLives(GatewayState gateway, string expected)
+    {
+        string device = new Disks.SharedDevice(new Guid(9, 0, 0, new byte[8]), true, "NVMe 7").Encode();
+        _core.Change(draft =>
+        {
+            draft.SetConfiguration(Disks.SharedDevice.KeyOf(new OsdId(3)), device);
+            draft.SetConfiguration(Disks.SharedDevice.KeyOf(new OsdId(7)), device);
+        });
+        Gateway("s3.host3:80", "host3", gateway);
+        Kill(3, 7);
+
+        Cause cause = Assert.Single(Look().Causes);
+
+        Assert.StartsWith(expected, cause.What, StringComparison.Ordinal);
+        Assert.Contains(cause.Checks, check => check.Is(HealthCodes.FastDeviceDown));
+    }
+
+    [Fact]
+    public void FailuresThatStopClientsTogetherAreNamedTogether()
+    {
+        Kill(0, 4, 1, 5);
+
+        Assert.Equal(
+            "host0 is down since 17:46 UTC and host1 is down since 17:46 UTC; "
+                + "writes to 12 volumes in pool cold and to pool vms wait",
+            Look().Headline
+        );
+    }
+
+    [Fact]
+    public void MissingCopiesAreToldWhileClientsGoOnAndAnOldFailureHasItsDate()
+    {
+        _core.Admin(
+            "PoolSet",
+            new PoolSetRequest
+            {
+                Name = "cold",
+                Key = "min_size",
+                Value = "2",
+            }
+        );
+        _core.Admin("OsdSetFlag", new OsdFlagRequest { Flag = "noout" });
+        Kill(1);
+
+        Assert.Equal(
+            "osd.1 on host1 is down since 2030-03-17 17:46 UTC; "
+                + "clients go on, with less redundancy in pools vms and cold",
+            Look(later: TimeSpan.FromDays(1)).Headline
+        );
+    }
+
+    [Fact]
+    public void AHostStaysOneCauseWhenItsOsdsAreMarkedOut()
+    {
+        _inQuorum = ["a"];
+        Kill(2, 6);
+        _core.Admin("OsdOut", new OsdIdsRequest { Osds = { 2, 6 }, Confirmed = true });
+
+        Assert.Equal(["mon.b"], Assert.Single(Look().Causes, cause => cause.Id == "host/host2").Daemons);
+    }
+
+    [Fact]
+    public void ThePauseFlagStopsEverybody()
+    {
+        _core.Admin("OsdSetFlag", new OsdFlagRequest { Flag = "pause" });
+
+        Assert.StartsWith(
+            "pause flag(s) set; reads and writes to 12 volumes",
+            Look().Headline,
+            StringComparison.Ordinal
+        );
+        Assert.Equal(DataState.Unavailable, AskData(names: false).OfPool("vms"));
+    }
+
+    [Fact]
+    public void ADeadRackIsOneCause()
+    {
+        _core.Admin(
+            "CrushEdit",
+            new CrushEditRequest
+            {
+                AddBucket = new()
+                {
+                    Name = "r1",
+                    Type = "rack",
+                    Location = { ["root"] = "default" },
+                },
+            }
+        );
+        foreach (string host in (string[])["host0", "host1"])
+        {
+            _core.Admin(
+                "CrushEdit",
+                new CrushEditRequest
+                {
+                    Move = new() { Name = host, Location = { ["rack"] = "r1" } },
+                    Confirmed = true,
+                }
+            );
+        }
+
+        Kill(0, 4, 1, 5);
+
+        Assert.StartsWith("rack r1 is down since", Assert.Single(Look().Causes).What, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void AHangingDiskThatCannotBeSparedStopsWrites()
+    {
+        _core.Leader.Statistics.Sick.All = [new SickOsd(new OsdId(5), SickCause.HungDisk, "no answer", "it stays")];
+
+        Diagnosis health = Look();
+
+        Assert.StartsWith(
+            "the disk of osd.5 on host1 hangs; writes to 12 volumes",
+            health.Headline,
+            StringComparison.Ordinal
+        );
+        Assert.Contains("'storage osd replace 5 ", health.Causes[0].NextStep, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void ADiskThatAnswersAgainStopsNobody()
+    {
+        _core.Leader.Statistics.Sick.All = [new SickOsd(new OsdId(5), SickCause.HungDisk, "", "") { IsAcute = false }];
+
+        Assert.Equal("the disk of osd.5 on host1 has hung lately", Look().Headline);
+    }
+
+    [Fact]
+    public void AFullOsdExplainsItsFullPools()
+    {
+        _full.Add(5);
+
+        Diagnosis health = Look();
+
+        Assert.Matches(@"^1 osd full.* \(osd.5 on host1\); writes to 12 volumes .* fail if", health.Headline);
+        Assert.Contains(Assert.Single(health.Causes).Checks, check => check.Is(HealthCodes.PoolFull));
+    }
+
+    [Fact]
+    public void AMutedCauseStillExplainsWhatIsNotMuted()
+    {
+        _core.Admin(
+            "PoolSet",
+            new PoolSetRequest
+            {
+                Name = "cold",
+                Key = "min_size",
+                Value = "2",
+            }
+        );
+        Kill(1);
+        Look();
+        _core.Admin("HealthMute", new HealthMuteRequest { Code = "OSD_DOWN" });
+
+        Diagnosis health = Look();
+
+        Assert.True(Assert.Single(health.Causes).IsMuted);
+        Assert.StartsWith("osd.1 on host1 is down", health.Headline, StringComparison.Ordinal);
+        Assert.Equal(["PG_DEGRADED", "OSD_DOWN"], health.Checks.Select(check => check.Code));
+    }
+
+    [Fact]
+    public void VolumesAndBucketsAreAsWellAsTheirPools()
+    {
+        Kill(3, 7);
+        Look();
+
+        DataHealth health = AskData(names: false);
+
+        Assert.Equal(DataState.Degraded, health.OfVolume("vms/a", 1, null));
+        Assert.Equal(DataState.ReadOnly, health.OfVolume("cold/a", 2, null));
+        Assert.Equal(DataState.Degraded, health.OfVolume("vms/clone", 1, 2));
+        Assert.Equal(DataState.ReadOnly, health.OfBucket("photos", ["vms", "cold"]));
+        Assert.Equal(DataState.Unknown, new DataHealth(null).OfVolume("vms/a", 1, null));
+    }
+
+    [Fact]
+    public void DamageIsOnlyThatOfTheVolumesThatASearchHasNamed()
+    {
+        _edit = group => group.Group == new PgId(1, 0) ? group with { LostObjects = 2 } : group;
+        Assert.EndsWith("; some data in pool vms cannot be read", Look().Headline, StringComparison.Ordinal);
+        Assert.Equal(DataState.Unknown, AskData(names: true).OfVolume("vms/a", 1, null));
+
+        _contents = _contents with { Damage = new NamedDamage(2, ["vms/a"], []) };
+        Assert.Equal(DataState.Damaged, AskData(names: true).OfVolume("vms/a", 1, null));
+        Assert.Equal(DataState.Healthy, AskData(names: true).OfVolume("vms/b", 1, null));
+        Assert.Equal(DataState.Unknown, AskData(names: false).OfVolume("vms/a", 1, null));
+
+        _contents = _contents with { Damage = new NamedDamage(1, ["vms/a"], []) };
+        Assert.Equal(DataState.Unknown, AskData(names: true).OfVolume("vms/b", 1, null));
+    }
+
+    private DataHealth AskData(bool names)
+    {
+        var verbs = new Admin.AdminVerbs();
+        new HealthQueries(_core.State, _core.Leader, () => Quorum(default), () => _core.Now).AddTo(verbs);
+        DataHealthReply? reply = null;
+        byte[] request = Google.Protobuf.MessageExtensions.ToByteArray(new DataHealthRequest { NameDamage = names });
+        verbs.Find("DataHealth")!.Run(request, (_, answer) => reply = (DataHealthReply?)answer);
+        return new DataHealth(reply);
+    }
+
+    private void Kill(params int[] osds) =>
+        Assert.True(_core.Admin("OsdDown", new OsdIdsRequest { Osds = { osds } }).Refusal.IsNone);
+
+    private void Gateway(string name, string host, GatewayState state) =>
+        _core.Change(draft =>
+            draft.SetConfiguration(
+                GatewayRecord.KeyOf(name),
+                new GatewayRecord(name, host, "0.0.0.0:80", "1") { State = state }.Encode()
+            )
+        );
+
+    private QuorumView Quorum(TimeSpan later) =>
+        new(["a", "b"], _inQuorum, "a", 1, _core.Now)
+        {
+            UnixMilliseconds = _core.Unix + (long)later.TotalMilliseconds,
+            ClockMilliseconds = _core.Leader.ClockMilliseconds + (long)later.TotalMilliseconds,
+            Contents = _contents,
+        };
+
+    // The primaries report what their PGs are with the OSDs that are up.
+    private Diagnosis Look(TimeSpan later = default)
+    {
+        ClusterMap map = _core.Map;
+        PgStatistics[] groups =
+        [
+            .. from pool in map.Pools
+            from seed in Enumerable.Range(0, pool.PgCount)
+            let id = new PgId(pool.Id, (uint)seed)
+            let members = map.Locate(id).Acting.Length
+            let state = members == pool.Size ? "active+clean"
+            : members >= pool.MinSize ? "active+undersized+degraded"
+            : "readonly+undersized+degraded"
+            select _edit(new PgStatistics(id, state, [], [], PgVersion.Zero, 10, 1000, 0, 0, 0, 0)),
+        ];
+        foreach (Cluster.OsdInfo osd in map.Osds.Where(osd => osd.IsUp))
+        {
+            long used = _full.Contains(osd.Id.Value) ? 96 : 10;
+            _core.Statistics(osd.Id.Value, used, [.. groups.Where(group => map.Locate(group.Group).Primary == osd.Id)]);
+        }
+
+        return Diagnosis.Make(_core.State, _core.Leader.Statistics, Quorum(later), _core.Leader.Policy, _core.Now);
+    }
+}
