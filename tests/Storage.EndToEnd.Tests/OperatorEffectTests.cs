@@ -244,14 +244,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         long start = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
         await OkAsync("pg", "deep-scrub", group);
         await OkAsync("osd", "repair", "all");
-        await cluster.WaitAsync("every PG scrubbed", async () =>
-        {
-            using JsonDocument list = await cluster.JsonAsync("pg", "ls");
-            return list
-                .RootElement.GetProperty("pgs")
-                .EnumerateArray()
-                .All(pg => pg.GetProperty("last_deep_scrub_unix_ms").GetInt64() >= start);
-        });
+        await cluster.WaitScrubbedAsync(start);
         await cluster.WaitAsync("no damage", async () =>
             (await cluster.StorageAsync("health", "--detail")).Output is var health
             && !health.Contains("PG_DAMAGED", StringComparison.Ordinal)

@@ -126,15 +126,7 @@ public sealed class ClusterFixture : IAsyncLifetime
             Assert.Empty(order.RootElement.GetProperty("failures").EnumerateArray().Select(one => one.GetString()));
         }
 
-        // How long all take depends on what earlier tests have stored, so the patience is for the next PG.
-        for (int left = int.MaxValue; left > 0; )
-        {
-            int before = left;
-            await WaitAsync("the deep scrub of a further PG", async () =>
-                (left = await CountUnscrubbedAsync(ordered - 1000)) < before
-            );
-        }
-
+        await WaitScrubbedAsync(ordered - 1000);
         await WaitAsync("nothing but repairs that were cleared", async () =>
         {
             (await StorageAsync("osd", "clear-errors", "0", "1", "2")).Expect();
@@ -142,6 +134,19 @@ public sealed class ClusterFixture : IAsyncLifetime
             return health.RootElement.GetProperty("health").GetString() == "HEALTH_OK";
         });
         await WaitHealthyAsync();
+    }
+
+    /// <summary>Waits until every PG has had a deep scrub since a time, and none is inconsistent.</summary>
+    public async Task WaitScrubbedAsync(long sinceUnixMilliseconds)
+    {
+        // How long all take depends on what earlier tests have stored, so the patience is for the next PG.
+        for (int left = int.MaxValue; left > 0; )
+        {
+            int before = left;
+            await WaitAsync("the deep scrub of a further PG", async () =>
+                (left = await CountUnscrubbedAsync(sinceUnixMilliseconds)) < before
+            );
+        }
     }
 
     private async Task<int> CountUnscrubbedAsync(long sinceUnixMilliseconds)
