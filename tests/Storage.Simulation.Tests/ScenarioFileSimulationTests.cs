@@ -20,10 +20,10 @@ public sealed class ScenarioFileSimulationTests
         Assert.Contains(results, result => result.Coverage.ContainsKey(fault));
     }
 
-    // In this seed an object is cut down to its destroyed block, and is first read when the faults are over.
+    // In this seed the damage beyond repair first shows when the faults are over and the clients have ended.
     [Fact]
     public void AnObjectWithoutASoundBlockWaitsForTheOperator() =>
-        Assert.Equal(1, Run("destroyed-blocks", 7005011).Coverage["damage.outrun"]);
+        Assert.Equal(1, Run("destroyed-blocks", 7005187).Coverage["damage.outrun"]);
 
     // In this seed only the primary takes a write to a part of a block, and its own copy of that block is damaged.
     [Fact]
