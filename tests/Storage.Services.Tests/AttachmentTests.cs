@@ -605,7 +605,7 @@ public sealed class AttachmentTests
             await Assert.ThrowsAsync<ServiceException>(() =>
                 _service.ListAsync(new() { Volume = Disk }, stranger, default)
             );
-            await Assert.ThrowsAsync<IOException>(() =>
+            await Assert.ThrowsAsync<NotAllowedException>(() =>
                 gateway.OpenAsync(Disk, new Initiator("a:1", []).As(stranger.Principal), default).AsTask()
             );
         });
