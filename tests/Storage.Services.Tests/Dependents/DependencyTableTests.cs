@@ -73,6 +73,7 @@ public sealed partial class DependencyTableTests
         ["RemoveS3Policy"] = null,
         ["RemoveS3Remote"] = null,
         ["RemoveKey"] = null, // a passphrase of a volume
+        ["NotifyRemove"] = null,
         ["TokenRemove"] = null,
         ["BlocklistRemove"] = null,
         ["GatewayRemove"] = null,
