@@ -13,24 +13,6 @@ namespace Storage.Api;
 /// <param name="log">The gateway's log.</param>
 public sealed class CallRecorder(ILogger log)
 {
-    // Requests hold passphrases and secret keys too, so only these fields reach the log.
-    private static readonly string[] s_subjects =
-    [
-        "schedule",
-        "volume",
-        "snapshot",
-        "source",
-        "group",
-        "bucket",
-        "user",
-        "name",
-        "id",
-        "namespace",
-        "peer",
-        "pool",
-        "target",
-    ];
-
     private readonly SortedDictionary<(string Method, ErrorCode? Code), (long Calls, TimeSpan Time)> _counts = [];
 
     /// <summary>Takes the entries for the audit log.</summary>
@@ -114,12 +96,13 @@ public sealed class CallRecorder(ILogger log)
 
     private static string NameOf(ErrorCode? code) => code is { } known ? ApiErrors.NameOf(known) : "OK";
 
-    // The first stands by itself, and the others behind the names of their fields.
+    // Requests hold passphrases and secret keys too, so only these fields reach the log. The first stands by itself,
+    // and the others behind the names of their fields.
     private static string SubjectOf(IMessage request) =>
         string.Join(
             ' ',
-            s_subjects
-                .Select(request.Descriptor.FindFieldByName)
+            AuditText
+                .SubjectFields.Select(request.Descriptor.FindFieldByName)
                 .Where(field => field is { FieldType: FieldType.String, IsRepeated: false })
                 .Select(field => (field.Name, Value: (string)field.Accessor.GetValue(request)))
                 .Where(field => field.Value.Length > 0)

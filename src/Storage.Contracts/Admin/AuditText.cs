@@ -19,7 +19,9 @@ public static partial class AuditText
     private const int LongestValue = 200;
     private const int MostItems = 20;
 
-    private static readonly string[] s_subjects =
+    /// <summary>The fields that name what a request of the API is about, the most telling first. None holds a secret.
+    /// </summary>
+    public static readonly IReadOnlyList<string> SubjectFields =
     [
         "schedule",
         "volume",
@@ -34,11 +36,9 @@ public static partial class AuditText
         "peer",
         "pool",
         "target",
-        "flag",
-        "code",
-        "osds",
-        "key",
     ];
+
+    private static readonly string[] s_subjects = [.. SubjectFields, "flag", "code", "osds", "key"];
 
     /// <summary>Whether a field, an option or an argument of this name holds a secret. So does a user's note.</summary>
     public static bool IsSecret(string name) => SecretName().IsMatch(name);
