@@ -260,6 +260,7 @@ internal sealed class GroupWorkload(
                         {
                             Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt
                         }
+                    || e is ObjectOperationException { Result: ResultCode.Blocklisted } // so slow that it seemed dead
                     || e is VolumeException { Problem: not VolumeProblem.Invalid }
                 )
             {
