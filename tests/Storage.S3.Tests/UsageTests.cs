@@ -1,3 +1,5 @@
+using System.IO.Pipelines;
+using System.Threading.Tasks.Sources;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -39,6 +41,20 @@ public sealed class UsageTests(GatewayFixture gateway) : IClassFixture<GatewayFi
         }
 
         Assert.Equal(expected, counted);
+    }
+
+    [Fact]
+    public async Task APieceWhoseFlushEndsAtThatMomentIsBilled()
+    {
+        var outcome = new RequestOutcome();
+        var memory = new Objects.MemoryBudget(1 << 20, TimeSpan.FromMinutes(1), TimeProvider.System);
+
+        await new Objects.ObjectReads.ResponseSink(new JustInTime(), memory, outcome).TakeAsync(
+            "piece"u8.ToArray(),
+            default
+        );
+
+        Assert.Equal(5, outcome.BytesOut);
     }
 
     [Fact]
@@ -92,6 +108,38 @@ public sealed class UsageTests(GatewayFixture gateway) : IClassFixture<GatewayFi
     }
 
     // The connection of a client that leaves when the answer begins.
+    // Its flush is pending at the first look, and has succeeded at the second.
+    private sealed class JustInTime : PipeWriter, IValueTaskSource<FlushResult>
+    {
+        private readonly byte[] _room = new byte[4096];
+        private int _looks;
+
+        public override Memory<byte> GetMemory(int sizeHint = 0) => _room;
+
+        public override Span<byte> GetSpan(int sizeHint = 0) => _room;
+
+        public override void Advance(int bytes) => _looks = 0;
+
+        public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default) =>
+            new(this, 0);
+
+        public ValueTaskSourceStatus GetStatus(short token) =>
+            _looks++ == 0 ? ValueTaskSourceStatus.Pending : ValueTaskSourceStatus.Succeeded;
+
+        public FlushResult GetResult(short token) => default;
+
+        public void OnCompleted(
+            Action<object?> continuation,
+            object? state,
+            short token,
+            ValueTaskSourceOnCompletedFlags flags
+        ) => continuation(state);
+
+        public override void CancelPendingFlush() => throw new NotSupportedException();
+
+        public override void Complete(Exception? exception = null) => throw new NotSupportedException();
+    }
+
     private sealed class HangingUp(CancellationTokenSource hangUp) : MemoryStream
     {
         public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken)

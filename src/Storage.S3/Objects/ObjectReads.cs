@@ -165,7 +165,7 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
 
     // Hands the answer to the server in small pieces, so that a client that does not read them keeps no more than a
     // few.
-    private sealed class ResponseSink(PipeWriter body, MemoryBudget memory, RequestOutcome outcome) : IByteSink
+    internal sealed class ResponseSink(PipeWriter body, MemoryBudget memory, RequestOutcome outcome) : IByteSink
     {
         private const int PieceBytes = 64 << 10;
         private Task _flush = Task.CompletedTask;
@@ -188,7 +188,8 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
                     continue;
                 }
 
-                outcome.BytesOut += flush.IsCompleted ? 0 : count;
+                // The flush may have succeeded by now, on another thread.
+                outcome.BytesOut += flush.IsFaulted || flush.IsCanceled ? 0 : count;
                 _flush = flush.AsTask();
                 if (!await memory.WaitAsync(_flush))
                 {
