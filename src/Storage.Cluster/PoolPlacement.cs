@@ -67,12 +67,14 @@ internal sealed class PoolPlacement
     /// less often than before the choice changes only where it had been let in.</remarks>
     public PoolPlacement WithLess(HashSet<int> lighter)
     {
-        var chosen = (int[])_chosen.Clone();
+        var chosen = new int[_chosen.Length];
         for (int at = 0; at < chosen.Length; at += Size + 1)
         {
-            int count = Volatile.Read(ref chosen[at]);
+            // The count is read first, since another thread may be working out this entry.
+            int count = chosen[at] = Volatile.Read(ref _chosen[at]);
             for (int i = 1; i <= count; i++)
             {
+                chosen[at + i] = _chosen[at + i];
                 if (lighter.Contains(chosen[at + i]))
                 {
                     chosen[at] = NotKnown;

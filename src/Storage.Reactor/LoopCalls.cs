@@ -52,7 +52,8 @@ public sealed class LoopCalls(IEventLoop loop)
     /// <param name="reason">What callers are told.</param>
     public void Close(Exception reason)
     {
-        _closed ??= reason;
+        // This is a fence too: a caller either sees the reason, or has its call in the queue that is read below.
+        Interlocked.CompareExchange(ref _closed, reason, null);
         while (_underWay.First is { } call)
         {
             _underWay.Remove(call);

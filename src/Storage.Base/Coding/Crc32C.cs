@@ -2,6 +2,7 @@ using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
+using ArmCrc32 = System.Runtime.Intrinsics.Arm.Crc32;
 
 namespace Storage.Coding;
 
@@ -32,7 +33,7 @@ public static partial class Crc32C
     public static uint Compute(ReadOnlySpan<byte> data, uint seed = 0)
     {
         uint crc = ~seed;
-        return ~(Sse42.X64.IsSupported ? Hardware(data, crc) : Software(data, crc));
+        return ~(Sse42.X64.IsSupported || ArmCrc32.Arm64.IsSupported ? Hardware(data, crc) : Software(data, crc));
     }
 
     /// <summary>The checksum of some bytes and a block behind them, from the checksums of both; looks at no
@@ -91,7 +92,7 @@ public static partial class Crc32C
         ulong wide = crc;
         while (length >= 8)
         {
-            wide = Sse42.X64.Crc32(wide, Unsafe.ReadUnaligned<ulong>(ref p));
+            wide = Step(wide, Unsafe.ReadUnaligned<ulong>(ref p));
             p = ref Unsafe.Add(ref p, 8);
             length -= 8;
         }
@@ -99,7 +100,7 @@ public static partial class Crc32C
         crc = (uint)wide;
         for (; length > 0; length--)
         {
-            crc = Sse42.Crc32(crc, p);
+            crc = BitOperations.Crc32C(crc, p);
             p = ref Unsafe.Add(ref p, 1);
         }
 
@@ -115,13 +116,17 @@ public static partial class Crc32C
         ref byte third = ref Unsafe.Add(ref p, 2 * lane);
         for (int i = 0; i < lane; i += 8)
         {
-            a = Sse42.X64.Crc32(a, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref p, i)));
-            b = Sse42.X64.Crc32(b, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref second, i)));
-            c = Sse42.X64.Crc32(c, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref third, i)));
+            a = Step(a, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref p, i)));
+            b = Step(b, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref second, i)));
+            c = Step(c, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref third, i)));
         }
 
         return Shift(shift, Shift(shift, (uint)a) ^ (uint)b) ^ (uint)c;
     }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static ulong Step(ulong crc, ulong bytes) =>
+        Sse42.X64.IsSupported ? Sse42.X64.Crc32(crc, bytes) : ArmCrc32.Arm64.ComputeCrc32C((uint)crc, bytes);
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static uint Shift(uint[] table, uint crc) =>

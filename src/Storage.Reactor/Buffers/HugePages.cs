@@ -37,7 +37,8 @@ public static unsafe class HugePages
             try
             {
                 if (
-                    File.Exists(Setting)
+                    Environment.SystemPageSize == PageBuffer.PageSize // else a huge page has up to 512 MiB
+                    && File.Exists(Setting)
                     && File.ReadAllText(Setting).Contains("[madvise]", StringComparison.Ordinal)
                     && Libc.Advise(null, 0, AdviseCollapse) == 0
                 )

@@ -1,5 +1,4 @@
 using System.Runtime.Intrinsics;
-using X86 = System.Runtime.Intrinsics.X86;
 
 namespace Storage.Luks;
 
@@ -53,7 +52,7 @@ internal static class AesKey
         Vector128<byte>[] inverse = [.. keys.Reverse()];
         for (int i = 1; i < inverse.Length - 1; i++)
         {
-            inverse[i] = X86.Aes.InverseMixColumns(inverse[i]);
+            inverse[i] = AesRound.InverseMixColumns(inverse[i]);
         }
 
         return inverse;
@@ -64,10 +63,10 @@ internal static class AesKey
         block ^= keys[0];
         foreach (Vector128<byte> key in keys[1..^1])
         {
-            block = X86.Aes.Encrypt(block, key);
+            block = AesRound.Encrypt(block, key);
         }
 
-        return X86.Aes.EncryptLast(block, keys[^1]);
+        return AesRound.EncryptLast(block, keys[^1]);
     }
 
     public static Vector128<byte> Decrypt(ReadOnlySpan<Vector128<byte>> keys, Vector128<byte> block)
@@ -75,13 +74,13 @@ internal static class AesKey
         block ^= keys[0];
         foreach (Vector128<byte> key in keys[1..^1])
         {
-            block = X86.Aes.Decrypt(block, key);
+            block = AesRound.Decrypt(block, key);
         }
 
-        return X86.Aes.DecryptLast(block, keys[^1]);
+        return AesRound.DecryptLast(block, keys[^1]);
     }
 
-    // SubWord: the instruction puts it into the lowest word.
+    // SubWord: among four equal columns, shifting the rows changes nothing.
     private static uint Substitute(uint word) =>
-        X86.Aes.KeygenAssist(Vector128.Create(0u, word, 0, 0).AsByte(), 0).AsUInt32()[0];
+        AesRound.EncryptLast(Vector128.Create(word).AsByte(), default).AsUInt32()[0];
 }

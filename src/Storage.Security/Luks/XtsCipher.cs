@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics;
 using System.Security.Cryptography;
-using X86 = System.Runtime.Intrinsics.X86;
 
 namespace Storage.Luks;
 
@@ -35,7 +34,7 @@ public sealed class XtsCipher : IDisposable
 
         ReadOnlySpan<byte> data = key[..(key.Length / 2)],
             tweak = key[(key.Length / 2)..];
-        if (X86.Aes.IsSupported && !portable)
+        if (AesRound.IsSupported && !portable)
         {
             _encrypting = AesKey.Expand(data);
             _decrypting = AesKey.Invert(_encrypting);
@@ -132,50 +131,50 @@ public sealed class XtsCipher : IDisposable
                 for (int round = 1; round < keys.Length - 1; round++)
                 {
                     key = keys[round];
-                    b0 = X86.Aes.Encrypt(b0, key);
-                    b1 = X86.Aes.Encrypt(b1, key);
-                    b2 = X86.Aes.Encrypt(b2, key);
-                    b3 = X86.Aes.Encrypt(b3, key);
-                    b4 = X86.Aes.Encrypt(b4, key);
-                    b5 = X86.Aes.Encrypt(b5, key);
-                    b6 = X86.Aes.Encrypt(b6, key);
-                    b7 = X86.Aes.Encrypt(b7, key);
+                    b0 = AesRound.Encrypt(b0, key);
+                    b1 = AesRound.Encrypt(b1, key);
+                    b2 = AesRound.Encrypt(b2, key);
+                    b3 = AesRound.Encrypt(b3, key);
+                    b4 = AesRound.Encrypt(b4, key);
+                    b5 = AesRound.Encrypt(b5, key);
+                    b6 = AesRound.Encrypt(b6, key);
+                    b7 = AesRound.Encrypt(b7, key);
                 }
 
                 key = keys[^1];
-                to[at] = X86.Aes.EncryptLast(b0, key) ^ t0;
-                to[at + 1] = X86.Aes.EncryptLast(b1, key) ^ t1;
-                to[at + 2] = X86.Aes.EncryptLast(b2, key) ^ t2;
-                to[at + 3] = X86.Aes.EncryptLast(b3, key) ^ t3;
-                to[at + 4] = X86.Aes.EncryptLast(b4, key) ^ t4;
-                to[at + 5] = X86.Aes.EncryptLast(b5, key) ^ t5;
-                to[at + 6] = X86.Aes.EncryptLast(b6, key) ^ t6;
-                to[at + 7] = X86.Aes.EncryptLast(b7, key) ^ t7;
+                to[at] = AesRound.EncryptLast(b0, key) ^ t0;
+                to[at + 1] = AesRound.EncryptLast(b1, key) ^ t1;
+                to[at + 2] = AesRound.EncryptLast(b2, key) ^ t2;
+                to[at + 3] = AesRound.EncryptLast(b3, key) ^ t3;
+                to[at + 4] = AesRound.EncryptLast(b4, key) ^ t4;
+                to[at + 5] = AesRound.EncryptLast(b5, key) ^ t5;
+                to[at + 6] = AesRound.EncryptLast(b6, key) ^ t6;
+                to[at + 7] = AesRound.EncryptLast(b7, key) ^ t7;
             }
             else
             {
                 for (int round = 1; round < keys.Length - 1; round++)
                 {
                     key = keys[round];
-                    b0 = X86.Aes.Decrypt(b0, key);
-                    b1 = X86.Aes.Decrypt(b1, key);
-                    b2 = X86.Aes.Decrypt(b2, key);
-                    b3 = X86.Aes.Decrypt(b3, key);
-                    b4 = X86.Aes.Decrypt(b4, key);
-                    b5 = X86.Aes.Decrypt(b5, key);
-                    b6 = X86.Aes.Decrypt(b6, key);
-                    b7 = X86.Aes.Decrypt(b7, key);
+                    b0 = AesRound.Decrypt(b0, key);
+                    b1 = AesRound.Decrypt(b1, key);
+                    b2 = AesRound.Decrypt(b2, key);
+                    b3 = AesRound.Decrypt(b3, key);
+                    b4 = AesRound.Decrypt(b4, key);
+                    b5 = AesRound.Decrypt(b5, key);
+                    b6 = AesRound.Decrypt(b6, key);
+                    b7 = AesRound.Decrypt(b7, key);
                 }
 
                 key = keys[^1];
-                to[at] = X86.Aes.DecryptLast(b0, key) ^ t0;
-                to[at + 1] = X86.Aes.DecryptLast(b1, key) ^ t1;
-                to[at + 2] = X86.Aes.DecryptLast(b2, key) ^ t2;
-                to[at + 3] = X86.Aes.DecryptLast(b3, key) ^ t3;
-                to[at + 4] = X86.Aes.DecryptLast(b4, key) ^ t4;
-                to[at + 5] = X86.Aes.DecryptLast(b5, key) ^ t5;
-                to[at + 6] = X86.Aes.DecryptLast(b6, key) ^ t6;
-                to[at + 7] = X86.Aes.DecryptLast(b7, key) ^ t7;
+                to[at] = AesRound.DecryptLast(b0, key) ^ t0;
+                to[at + 1] = AesRound.DecryptLast(b1, key) ^ t1;
+                to[at + 2] = AesRound.DecryptLast(b2, key) ^ t2;
+                to[at + 3] = AesRound.DecryptLast(b3, key) ^ t3;
+                to[at + 4] = AesRound.DecryptLast(b4, key) ^ t4;
+                to[at + 5] = AesRound.DecryptLast(b5, key) ^ t5;
+                to[at + 6] = AesRound.DecryptLast(b6, key) ^ t6;
+                to[at + 7] = AesRound.DecryptLast(b7, key) ^ t7;
             }
         }
 

@@ -8,7 +8,6 @@ namespace Storage.Consensus;
 internal partial class RaftFiles
 {
     private const int OpenReadOnly = 0;
-    private const int OpenDirectory = 0x10000; // O_DIRECTORY
     private const int OpenCloseOnExec = 0x80000; // O_CLOEXEC
 
     public virtual void Write(SafeFileHandle file, ReadOnlySpan<byte> data, long offset) =>
@@ -28,7 +27,7 @@ internal partial class RaftFiles
     /// <summary>Makes creations, renames and removals in a directory durable.</summary>
     public virtual void SyncDirectory(string path)
     {
-        using SafeFileHandle directory = Open(path, OpenReadOnly | OpenDirectory | OpenCloseOnExec);
+        using SafeFileHandle directory = Open(path, OpenReadOnly | OpenCloseOnExec);
         if (directory.IsInvalid || FSync(directory) != 0)
         {
             string reason = Marshal.GetLastPInvokeErrorMessage();
