@@ -136,6 +136,15 @@ public static class FormatLevel
     /// <summary>Monitors keep an audit log, which older ones could not read.</summary>
     public const byte Audit = SickDisks;
 
+    /// <summary>Hosts may be in maintenance; older monitors would mark their OSDs out.</summary>
+    public const byte Maintenance = SickDisks;
+
+    /// <summary>OSDs ask each other for their addresses in the cluster network; older ones would hang up.</summary>
+    public const byte ClusterNetwork = SickDisks;
+
+    /// <summary>An OSD's partitions may be encrypted; older releases would not open them, nor keep their key.</summary>
+    public const byte EncryptedDisks = SickDisks;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = SickDisks;
 }

@@ -121,6 +121,7 @@ public sealed class OsdProcess(
             Instance = instance,
             ListenAddress = AddressRules.Parse(file.Listen),
             BindHost = bind,
+            MachineAddresses = new Machine.MachineAddresses(context.WarnOfConnection).Get,
             Device = OsdDiskIndicator.Describe(folder),
             MetadataDevice = OsdDiskIndicator.DescribeMetadata(folder),
             IsUnconverted = OsdDisk.IdOf(folder) is not null && !OsdDisk.IsOnDisk(folder),

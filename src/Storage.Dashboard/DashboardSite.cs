@@ -24,6 +24,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
     {
         ["/"] = typeof(Overview),
         ["/machines"] = typeof(Machines),
+        ["/node"] = typeof(NodePage),
         ["/osds"] = typeof(OsdList),
         ["/osd"] = typeof(OsdPage),
         ["/pools"] = typeof(PoolList),
@@ -243,6 +244,11 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         {
             _runner.Require(run); // nobody is asked to confirm what would be refused
             string warning = button.Warning ?? describe(run.Change.Verb);
+            foreach (string line in button.Stakes is null ? [] : await button.Stakes(run))
+            {
+                run.Print(line);
+            }
+
             await RenderAsync(visit with { Run = run, Message = warning }, typeof(Confirmation));
             return;
         }

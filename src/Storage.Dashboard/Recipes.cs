@@ -53,18 +53,6 @@ internal static class Recipes
 
     public static string ForBucket(Visit visit, string bucket) => $"{Aws(visit)} s3 ls s3://{bucket}";
 
-    public static string ForBucketSettings(Visit visit, string bucket) =>
-        string.Join(
-            '\n',
-            from change in (string[])
-                [
-                    "put-bucket-versioning --versioning-configuration Status=Enabled",
-                    "put-bucket-policy --policy file://policy.json",
-                    "put-bucket-lifecycle-configuration --lifecycle-configuration file://rules.json",
-                ]
-            select $"{Aws(visit)} s3api {change} --bucket {bucket}"
-        );
-
     private static string Aws(Visit visit) =>
         $"aws --region {visit.Cluster.S3Region} --endpoint-url {S3Endpoint(visit)}"
         + (visit.View.Context.Home.Node is null ? "" : " --ca-bundle ca-cert.pem");

@@ -52,6 +52,27 @@ internal static class Show
         : members == 1 ? "1 copy"
         : $"{members} copies";
 
+    public static string LimitsOf(Contracts.VolumeQos qos)
+    {
+        string?[] parts =
+        [
+            Limit(qos.Limits?.Iops, "requests", Rate),
+            Limit(qos.Limits?.ReadIops, "reads", Rate),
+            Limit(qos.Limits?.WriteIops, "writes", Rate),
+            Limit(qos.Limits?.Bandwidth, "data", Speed),
+            Limit(qos.Limits?.ReadBandwidth, "read data", Speed),
+            Limit(qos.Limits?.WriteBandwidth, "written data", Speed),
+            qos.MinIops > 0 ? $"requests at least {Rate(qos.MinIops)}" : null,
+        ];
+        return string.Join("; ", parts.OfType<string>().DefaultIfEmpty("no limits"));
+
+        static string? Limit(Contracts.Rate? rate, string what, Func<double, string> unit) =>
+            rate is { PerSecond: > 0 }
+                ? $"{what} up to {unit(rate.PerSecond)}"
+                    + (rate.Burst > 0 ? $", or {unit(rate.Burst)} for {rate.BurstSeconds:0.#} s" : "")
+                : null;
+    }
+
     public static double FillOf(OsdInfo osd) => osd.UsedBytes / Math.Max(1.0, osd.TotalBytes);
 
     public static string StateOf(OsdInfo osd) => $"{(osd.Up ? "up" : "down")}, {(osd.In ? "in" : "out")}";

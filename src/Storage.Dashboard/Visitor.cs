@@ -86,8 +86,8 @@ internal sealed record Visitor(Principal Principal, Capabilities Rights)
 
     private VolumeName? FindRefused(Change change, ClusterMap map)
     {
-        // A job is named by its id, so only the service can tell its pool.
-        if (change.Needs != Privilege.Volumes || Rights.IsAdmin || change.Verb[0] == "job")
+        // A job is named by its id, and a new schedule lies beside its volume, so only the service can tell the pool.
+        if (change.Needs != Privilege.Volumes || Rights.IsAdmin || change.Verb[0] is "job" or "schedule")
         {
             return null;
         }

@@ -27,6 +27,10 @@ public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHo
     /// <summary>Called now and then by a long start that makes progress, so that systemd keeps waiting.</summary>
     public Action StillStarting { get; set; } = static () => { };
 
+    /// <summary>Begins to stop the process in order, and tells whether that is news; null for one of several daemons
+    /// of a process.</summary>
+    public Func<bool>? AskToStop { get; set; }
+
     private int _ending;
 
     /// <summary>The daemon's own logger.</summary>

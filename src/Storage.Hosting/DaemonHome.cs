@@ -83,6 +83,14 @@ public sealed class DaemonHome
     internal IReadOnlyList<MonitorEntry> Monitors =>
         Identity.Current is null ? [] : ClusterFile.TryRead(Folder)?.Monitors ?? [];
 
+    /// <summary>Where a node's file says that the monitors exchange messages, by their ids; empty on other machines.
+    /// </summary>
+    public IReadOnlyDictionary<ulong, NodeAddress> MonitorAddresses =>
+        Monitors
+            .Where(monitor => Node is not null && monitor.Id != 0)
+            .DistinctBy(monitor => monitor.Id)
+            .ToDictionary(monitor => monitor.Id, monitor => AddressRules.Parse(monitor.Address));
+
     /// <summary>The operator's own certificate and key for HTTPS; null if there is none, and for an OSD that
     /// may not read it.</summary>
     public string? Certificate => !_isOsd && OperatorsFile("https.pem") is var path && File.Exists(path) ? path : null;

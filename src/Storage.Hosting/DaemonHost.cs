@@ -50,6 +50,7 @@ public static class DaemonHost
             );
             logging.Dispose(); // writes out what is queued
         });
+        context.AskToStop = signals.Ask;
         var systemd = new SystemdNotifier();
         context.StillStarting = () => Notify(systemd, new ServiceState("EXTEND_TIMEOUT_USEC=900000000"));
         string role = name.Split('.')[0];

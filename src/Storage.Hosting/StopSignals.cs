@@ -16,6 +16,7 @@ public sealed class StopSignals : IDisposable
     private readonly TimeSpan _limit;
     private readonly Action<string> _ends;
     private readonly Timer _overdue;
+    private int _signals;
 
     /// <summary>Takes the signals over.</summary>
     /// <param name="limit">How long the process may go on after the first one.</param>
@@ -54,15 +55,25 @@ public sealed class StopSignals : IDisposable
         _stopping.Dispose();
     }
 
+    /// <summary>Does what the first signal does.</summary>
+    /// <returns>False if the daemon is stopping already.</returns>
+    public bool Ask()
+    {
+        if (!_first.TrySetResult())
+        {
+            return false;
+        }
+
+        _overdue.Change(_limit, Timeout.InfiniteTimeSpan);
+        _stopping.CancelAsync().Watch(); // not on the thread for signals: a second one has to get through
+        return true;
+    }
+
     private void OnSignal(PosixSignalContext signal)
     {
         signal.Cancel = true;
-        if (_first.TrySetResult())
-        {
-            _overdue.Change(_limit, Timeout.InfiniteTimeSpan);
-            _stopping.CancelAsync().Watch(); // not on the thread for signals: a second one has to get through
-        }
-        else
+        Ask();
+        if (Interlocked.Increment(ref _signals) > 1)
         {
             End($"a second {signal.Signal} came");
         }

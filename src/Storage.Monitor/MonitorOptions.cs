@@ -16,6 +16,10 @@ public sealed record MonitorOptions
     /// outside; null for the map's.</summary>
     public string? BindHost { get; init; }
 
+    /// <summary>Where this machine has been told that monitors are, by their ids. After a move of all nodes that
+    /// differs from the map, which no monitor can change before it has reached the others.</summary>
+    public IReadOnlyDictionary<ulong, NodeAddress> ToldAddresses { get; init; } = new Dictionary<ulong, NodeAddress>();
+
     /// <summary>The monitors that founded the cluster. Later changes stand in the map, which takes precedence once
     /// there is one.</summary>
     public required IReadOnlyList<MonitorInfo> Monitors { get; init; }

@@ -35,6 +35,7 @@ internal sealed class MonitorParts
         OwnLinks = new LinkWatch(context.Loop, context.Transport);
         QuorumLinks = new QuorumLinks(context, Roster);
         BadLinks = new BadLinks(context.Leader);
+        var clusterNetwork = new ClusterNetworkHealth(context.Leader);
         Fitness = new MonitorFitness(context, Disk, Driver, Bulletins, Membership, Roster, OwnLinks, QuorumLinks);
         links.IsSick = () => Fitness.IsSick;
         History = new HistoryGuard(context, Driver);
@@ -45,7 +46,7 @@ internal sealed class MonitorParts
             context,
             Peers,
             Driver,
-            new ReportHandler(context, exposed, History, BadLinks, Roster)
+            new ReportHandler(context, exposed, History, BadLinks, clusterNetwork, Roster)
         );
         Watcher = new SessionWatcher(context, Sessions, Reports, OwnLinks);
         Status = new QuorumStatus(
@@ -58,6 +59,7 @@ internal sealed class MonitorParts
             Bulletins,
             History,
             BadLinks,
+            clusterNetwork,
             QuorumLinks
         );
         OsdRequests = new OsdRequests(context, Sessions);
@@ -89,8 +91,10 @@ internal sealed class MonitorParts
         new AuthorityVerbs(leader, () => Status.Mirrors).AddTo(verbs);
         new DaemonVerbs(leader).AddTo(verbs);
         new JoinVerbs(leader).AddTo(verbs);
+        new ReaddressVerb(leader, Peers.FindReached).AddTo(verbs);
         new GatewayAdminVerbs(leader).AddTo(verbs);
         new DiskVerbs(leader).AddTo(verbs);
+        new DiskKeyVerbs(leader, context.State).AddTo(verbs);
         new StretchVerbs(leader, links).AddTo(verbs);
         new PgOrderVerbs(context, OsdRequests).AddTo(verbs);
         new OsdOrderVerbs(context, OsdRequests).AddTo(verbs);

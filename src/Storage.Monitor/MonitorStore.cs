@@ -150,6 +150,29 @@ public static class MonitorStore
     public static IRaftStorage OpenRaft(string folder, MonitorOptions options) =>
         new FileRaftStorage(RaftFolder(folder), new NodeId(options.Id));
 
+    /// <summary>Reads what a stopped monitor knows. Its last changes may not have reached a majority.</summary>
+    /// <param name="folder">The data folder.</param>
+    /// <returns>The newest map, and the keys of encrypted disks.</returns>
+    /// <exception cref="IOException">The folder is damaged, or holds no map.</exception>
+    public static (ClusterMap Map, byte[][] DiskKeys) ReadState(string folder)
+    {
+        var state = new Core.MapState();
+        using IRaftStorage storage = OpenRaft(folder, Read(folder));
+        if (storage.Load() is { } start)
+        {
+            state.Restore(start.Snapshot.Data.Span);
+            foreach (RaftEntry entry in start.Entries.Where(one => one.Kind == EntryKind.Command))
+            {
+                state.Apply(entry.Data.Span);
+            }
+        }
+
+        return (
+            state.Map ?? throw new IOException($"{folder} holds no cluster map"),
+            [.. new Disks.DiskKeyRing(state.Records).Keys.Select(one => one.Key)]
+        );
+    }
+
     /// <summary>Gives a new Raft storage the founding members; for simulators, which have no folder. One that joins
     /// later has none until a leader tells it.</summary>
     /// <param name="storage">A new storage.</param>

@@ -20,6 +20,12 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
     private readonly NodeDaemons _daemons = new(request.Folder, report);
     private readonly Dictionary<NodeAddress, MapStamp?> _asked = [];
 
+    /// <summary>The export that the rebuild starts from, if any. It brings the keys of encrypted disks.</summary>
+    public Administration.StateExport? Export { get; init; }
+
+    /// <summary>The operator accepts that encrypted OSDs have no key afterwards.</summary>
+    public bool MayLackDiskKeys { get; init; }
+
     /// <param name="authorities">Those of recovery files or of an export, beside those that the machine holds.</param>
     /// <param name="exported">A map from before; may be null.</param>
     /// <param name="osds">Addresses of OSDs, beside those of that map and of this machine.</param>
@@ -54,6 +60,7 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
         );
         ClusterMap map = await FindNewestAsync(maps, exported, [.. osds, .. own]);
         await RefuseLivingMonitorsAsync(map, cancellation);
+        RefuseLostKeys(map);
         MonitorInfo monitor = node?.Monitor ?? FindOwnMonitor(map);
 
         ClusterSecurity security = authority is null
@@ -76,6 +83,9 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
         await Task.WhenAll(_asked.Where(osd => osd.Value is not null).Select(osd => maps.AskAsync(osd.Key, update)));
         if (authority is not null || AddressRules.IsLoopback(monitor.Address))
         {
+            await _daemons.StartAsync(cancellation, "mon");
+            using Rpc.Admin.AdminClient admin = _daemons.Cluster.ConnectAdmin();
+            await (Export?.ConfirmDiskKeysAsync(admin, cancellation) ?? Task.CompletedTask);
             await _daemons.StartAsync(cancellation);
         }
         else
@@ -154,6 +164,25 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
             throw new OperatorException(
                 $"mon.{map.Monitors[alive].Name} still runs, at {map.Monitors[alive].Address}. If a majority "
                     + "can come back with its newest state, start those instead; else stop it for good first."
+            );
+        }
+    }
+
+    // The OSDs run, so nobody would notice the loss before their next start.
+    private void RefuseLostKeys(ClusterMap map)
+    {
+        string[] held = [.. (Export?.DiskKeys ?? []).Select(key => DiskEncryption.FingerprintOf(key))];
+        OsdId[] locked =
+        [
+            .. DiskEncryption.OsdsOf(map).Where(one => !held.Contains(one.Fingerprint)).Select(one => one.Osd),
+        ];
+        if (locked.Length > 0 && !MayLackDiskKeys)
+        {
+            throw new OperatorException(
+                $"{string.Join(", ", locked)} would not survive a reboot, since their disk key is lost with "
+                    + "the monitors. Run 'storage cluster import FILE' with an export that holds it; 'storage cluster "
+                    + "export FILE --from-stopped-monitor' makes one on a node that has a monitor's folder. Failing "
+                    + "that, add --without-disk-keys, reboot no node, and replace those OSDs one by one."
             );
         }
     }

@@ -140,10 +140,21 @@ public sealed class NodeDaemons(string folder, Action<string> report)
             );
         }
 
-        await DaemonProcess.ForEachAsync(
-            due,
-            async (process, ending) =>
+        var monitorsTried = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        if (!due.Any(process => process.Daemon.Role == "mon"))
+        {
+            monitorsTried.SetResult();
+        }
+
+        await DaemonProcess.ForEachAsync(due, StartOneAsync, cancellation);
+
+        async Task StartOneAsync(DaemonProcess process, CancellationToken ending)
+        {
+            try
             {
+                // An encrypted OSD needs its key, and this node's monitor may be the one that the quorum lacks.
+                await (OsdKeys.IsMarked(process.Folder) ? monitorsTried.Task : Task.CompletedTask);
+
                 // After a power cut each OSD's mount takes some 20 seconds, which they spend side by side.
                 bool isReady = await (
                     process.Daemon.Role == "osd"
@@ -151,9 +162,15 @@ public sealed class NodeDaemons(string folder, Action<string> report)
                         : process.StartAsync(ending)
                 );
                 report($"{process.Name} {(isReady ? "runs" : "is starting")} at {process.Daemon.Address}");
-            },
-            cancellation
-        );
+            }
+            finally
+            {
+                if (process.Daemon.Role == "mon")
+                {
+                    monitorsTried.TrySetResult();
+                }
+            }
+        }
     }
 
     /// <summary>Stops them, each while what it needs is there. The OSDs' disks may be taken out afterwards.</summary>
@@ -168,7 +185,8 @@ public sealed class NodeDaemons(string folder, Action<string> report)
                     await process.StopAsync(ending);
                     try
                     {
-                        OsdDisk.Detach(process.Folder);
+                        // If the monitors have lost the disk key, an open container is the only way to the data.
+                        OsdDisk.Detach(process.Folder, locks: false);
                     }
                     catch (OperatorException e)
                     {

@@ -92,7 +92,9 @@ public sealed partial class OsdDaemon
         _follower = new MapFollower(_state, _maps, _groups, _membership, _monitor, this);
         _operations = new OperationsUnderWay(_state, _groups);
         _deaths = new ProvenDeaths(_groups);
-        _peers = new PeerTable(_state, transport, _groups, _monitor, _space, _deaths, this);
+        var clusterListener = new ClusterListener(_state, transport, Accept);
+        var routes = new ClusterRoutes(_state, transport, _monitor, clusterListener);
+        _peers = new PeerTable(_state, transport, _groups, _monitor, _space, _deaths, routes, this);
         _tiers = new TierServices(_state, random, Fail);
         var policy = new TierPolicy(_state, _groups, _splits, _peers, _space, _work, _tiers, random);
         _tiers.Policy = policy;
@@ -119,7 +121,16 @@ public sealed partial class OsdDaemon
             _tiers
         );
         _inbox = new GroupInbox(_state, _groups, past, _follower, _host);
-        _messages = new PeerMessages(_state, _follower, _space, _boot, _orders, _inbox, policy.Requests);
+        _messages = new PeerMessages(
+            _state,
+            _follower,
+            _space,
+            _boot,
+            _orders,
+            _inbox,
+            policy.Requests,
+            clusterListener
+        );
     }
 
     /// <summary>Raised once when the daemon cannot go on: its disk failed. The process must end.</summary>

@@ -21,6 +21,13 @@ public sealed record OsdOptions
     /// <summary>Host to listen on in place of that of <see cref="ListenAddress"/>; null for the same.</summary>
     public string? BindHost { get; init; }
 
+    /// <summary>Tells the IP addresses that the machine has; null if it does not know yet. Called on the loop; it must
+    /// not block.</summary>
+    public Func<IReadOnlyList<string>?> MachineAddresses { get; init; } = static () => [];
+
+    /// <summary>The network over which data goes to other OSDs where it works; null for none.</summary>
+    public NetworkRanges? ClusterNetwork { get; init; }
+
     /// <summary>Tells what SMART says of the disks under the OSD. Called on the loop; it must not block.</summary>
     public Func<IReadOnlyList<DiskHealth>> Disks { get; init; } = static () => [];
 
@@ -239,6 +246,7 @@ public sealed record OsdOptions
             MemoryTargetBytes = KnownSettings.MemoryTarget.In(map, osd, MemoryTargetBytes),
             ReadCacheLimitBytes = KnownSettings.ReadCacheLimit.In(map, osd, ReadCacheLimitBytes),
             TierTimeScale = KnownSettings.TierTimeScale.In(map, TierTimeScale),
+            ClusterNetwork = map.Level >= FormatLevel.ClusterNetwork ? KnownSettings.ClusterNetwork.In(map) : null,
             WorkProfileName = KnownSettings.WorkProfile.In(map, osd, WorkProfileName),
             ScrubWindow = new ScrubWindow(
                 KnownSettings.ScrubBeginHour.In(map, osd, ScrubWindow.BeginHour),

@@ -369,6 +369,12 @@ public enum RarePath
 
     /// <summary>The destroyed blocks of an object were given up, and its other blocks kept.</summary>
     ObjectSalvaged,
+
+    /// <summary>The connection for data to a peer has moved to the cluster network.</summary>
+    ClusterNetworkTaken,
+
+    /// <summary>It has moved back to the first network.</summary>
+    ClusterNetworkLeft,
 }
 
 /// <summary>Counts of <see cref="RarePath"/>.</summary>

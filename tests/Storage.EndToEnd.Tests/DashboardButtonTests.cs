@@ -86,6 +86,48 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
     }
 
     [Fact]
+    public async Task LimitsSchedulesAndSettingsOfBucketsAreSetAndShown()
+    {
+        await LogInAsync();
+        await PressAsync("volume create&name=lever&size=8MiB", "Done", "8 MiB");
+        await PressAsync("volume qos&volume=lever&iops=200:800:1.5s&bandwidth=5MiB", "Done", "requests up to 200/s");
+        Assert.Matches(
+            "(?s)value=\"200:800:1.5s\".*value=\"5MiB\"",
+            await _browser.GetStringAsync("/volume?name=lever")
+        );
+        await PressAsync("volume qos&volume=lever&iops=none&bandwidth=none", "Done", "no limits");
+        await PressAsync("schedule create&name=levers&volume=lever&every=0 2 1 1 *&last=3", "Done", "next snapshot");
+        await SeeAsync("/schedules", "Remove levers");
+        await PressAsync("schedule rm&schedule=levers", "Done", "removed");
+        Assert.Contains("lever", (await PostAsync("/change", "verb=pool rm&pool=volumes")).Item2);
+        await PressAsync("volume rm&volume=lever", "Done", "removed");
+        await PressAsync("mirror peer import&token=hush", "Failed", "token");
+        Assert.DoesNotContain("hush", await _browser.GetStringAsync("/log"));
+
+        await PressAsync("s3 bucket create&name=levers&owner=demo", "Done", "belongs to demo");
+        await PressAsync("s3 bucket versioning&bucket=levers&state=enabled", "Done", "changed");
+        await PressAsync("s3 bucket lifecycle&bucket=levers&rule=none", "Failed", "action");
+        await PressAsync("s3 bucket lifecycle&bucket=levers&rule=logs&prefix=log/&days=30", "Done", "changed");
+        await PressAsync("s3 bucket lifecycle&bucket=levers&rule=logs&prefix=log/&days=30", "Done", "log/");
+        await PressAsync("s3 bucket lifecycle&bucket=levers&rule=logs&days=3", "Failed", "has another rule");
+        await PressAsync("s3 bucket lifecycle&bucket=levers&rule=lgos&remove=on", "Failed", "has no rule");
+        await PressAsync("s3 bucket lifecycle&bucket=levers&rule=old&versions=7", "Done", "changed");
+        await PressAsync("s3 bucket lifecycle&bucket=levers&rule=logs&remove=on", "Done", "changed");
+        await PressAsync("s3 bucket policy&bucket=levers&policy={", "Failed", "JSON");
+        const string Policy = """
+            {"Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::levers"}]}
+            """;
+        await PressAsync($"s3 bucket policy&bucket=levers&policy={Policy}", "Done", "changed");
+        string page = await _browser.GetStringAsync("/bucket?name=levers");
+        Assert.Matches("(?s)Suspend versioning.*Remove the rule old.*arn:aws:s3:::levers", page);
+        Assert.DoesNotContain("arn:aws", await _browser.GetStringAsync("/log"));
+        Assert.DoesNotContain("Remove the rule logs", page);
+        (await cluster.StorageAsync("s3", "bucket", "policy", "levers", "none")).Expect();
+        Assert.DoesNotContain("arn:aws:s3:::levers", await _browser.GetStringAsync("/bucket?name=levers"));
+        await PressAsync("s3 bucket rm&bucket=levers", "Done", "removed");
+    }
+
+    [Fact]
     public async Task PoolsFlagsAndQuotasAreSetAndShown()
     {
         await LogInAsync();

@@ -56,6 +56,34 @@ public sealed class BadLinkTests
         Assert.Equal(isCut, wasConfirmed);
     }
 
+    [Theory]
+    [InlineData("01 21 31 10 12 13", 4, "host host1: its link to host0, host2 and host3 carries nothing")]
+    [InlineData("22", 4, "host host2: its OSDs have no address in 10.1.0.0/24, or cannot listen there")]
+    [InlineData("01 10", 2, "")]
+    public void TheSecondNetworkIsBlamedByHostWhileReportsLast(string reports, int seconds, string line)
+    {
+        var core = new CoreHarness(osds: 4, hosts: 4);
+        core.Change(draft => draft.SetConfiguration("global/cluster_network", "10.1.0.0/24"));
+        var health = new ClusterNetworkHealth(core.Leader);
+        for (int second = 0; second < seconds; second++)
+        {
+            foreach (var links in reports.Split(' ').GroupBy(pair => pair[0] - '0', pair => new OsdId(pair[1] - '0')))
+            {
+                var report = new LinkReport("", [.. links.Select(peer => (peer, LinkCondition.Silent))]);
+                health.Note(new OsdId(links.Key), report, TimeSpan.FromSeconds(second));
+            }
+        }
+
+        Assert.Equal((line, ""), (Lines(seconds), Lines(seconds + 10)));
+
+        string Lines(int second)
+        {
+            var findings = new List<HealthFinding>();
+            health.AddFindings(findings, TimeSpan.FromSeconds(second));
+            return string.Join('|', findings.SelectMany(finding => finding.Detail.SkipLast(1)));
+        }
+    }
+
     [Fact]
     public void AReportThatIsCutOffIsMalformed()
     {

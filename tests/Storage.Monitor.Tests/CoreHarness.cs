@@ -80,6 +80,7 @@ internal sealed class CoreHarness
         new JoinVerbs(Leader).AddTo(_verbs);
         new Gateways.GatewayAdminVerbs(Leader).AddTo(_verbs);
         new Disks.DiskVerbs(Leader).AddTo(_verbs);
+        new Disks.DiskKeyVerbs(Leader, State).AddTo(_verbs);
         new Sites.StretchVerbs(Leader, new Sites.Connectivity(1, () => Now)).AddTo(_verbs);
         Leader.Start(Now, "mon.a leads");
         Settle();

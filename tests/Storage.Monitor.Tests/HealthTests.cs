@@ -88,6 +88,9 @@ public sealed class HealthTests
             { "TIER_DRAIN_STALLED", "a flag stops all moves: run 'storage osd unset norebalance'" },
             { "TIER_MOVES_PAUSED", "pool 'p' moves no objects" },
             { "POOL_UNPROTECTED", "pool 'p' has a storage class" },
+            { "HOST_MAINTENANCE", "host host1: since" },
+            { "DISK_KEY_MISSING", "osd.1 is lost when its node reboots" },
+            { "DISK_KEY_NOT_EXPORTED", "1 osd would be lost with them" },
         };
 
     [Theory]
@@ -174,6 +177,7 @@ public sealed class HealthTests
         // These need more than a leader's core. MonitorClusterTests and BadLinkTests raise each of them.
         string[] elsewhere =
         [
+            "CLUSTER_NETWORK_DOWN",
             "MON_DISK_FULL",
             "MON_DISK_SLOW",
             "MON_FORKED",
@@ -306,6 +310,21 @@ public sealed class HealthTests
     {
         switch (code)
         {
+            case "HOST_MAINTENANCE":
+                _core.Admin("MaintenanceEnter", new MaintenanceEnterRequest { Name = "host1", LetClientsWait = true });
+                break;
+            case "DISK_KEY_MISSING" or "DISK_KEY_NOT_EXPORTED":
+                _core.Change(draft =>
+                {
+                    var ring = new Disks.DiskKeyRing(draft.Private.Records);
+                    ring.Keys.Add(([.. Enumerable.Repeat((byte)7, DiskEncryption.KeyBytes)], false));
+                    ring.Mark(draft, new OsdId(1), isEncrypted: true);
+                    if (code == "DISK_KEY_NOT_EXPORTED")
+                    {
+                        ring.Store(draft);
+                    }
+                });
+                break;
             case "BUCKET_UNCOUNTED":
                 Poll(0, "again", "stuck");
                 Poll(29, "stuck");

@@ -23,11 +23,12 @@ public sealed partial class MonitorClusterTests
         "OsdDown OsdTrust OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
         + "CrushSet ConfigSet BlocklistRemove OsdClearErrors CrushEdit HealthMute HealthUnmute Balance "
         + "FinishUpgrade OsdIdentify StretchEnable StretchDisable GatewayRemove PoolTierAdd PoolTierDrain "
-        + "PoolTierPause PoolTrashRestore PoolTrashPurge";
+        + "PoolTierPause PoolTrashRestore PoolTrashPurge MaintenanceEnter MaintenanceExit ShutdownBegin";
     private const string Trusts =
         "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
         + "TokenCreate TokenRemove AuthPassword LogNote AuthorityBegin AuthoritySwitch AuthorityFinish "
-        + "AuthorityCancel AuditList NotifyAdd NotifyRemove NotifyTest";
+        + "AuthorityCancel AuditList NotifyAdd NotifyRemove NotifyTest DiskKeyCreate DiskKeyGet DiskKeyConfirm "
+        + "NodeDrain NodesReaddress";
 
     // A method that is added to admin.proto fails this until it stands in one of the lists.
     [Theory]
@@ -41,7 +42,7 @@ public sealed partial class MonitorClusterTests
     [InlineData("objects r", ForKnown)]
     [InlineData("objects rw", $"{ForKnown} {Data}")]
     [InlineData("s3 rw", $"{ForKnown} {Buckets}")]
-    [InlineData("node", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} NodeProbe DaemonCertify")]
+    [InlineData("node", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} NodeProbe DaemonCertify DiskKeyCreate")]
     [InlineData("osd", ForKnown)]
     [InlineData("gateway", $"{ForKnown} {Looks} {Data} {Buckets}")]
     [InlineData("admin", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} {Changes} {Trusts}")]

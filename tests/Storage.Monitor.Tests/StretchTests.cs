@@ -85,6 +85,21 @@ public sealed class StretchTests
     }
 
     [Fact]
+    public void ASiteThatStopsFirstInAShutdownIsLostOnlyIfTheOtherGoesOn()
+    {
+        _core.Stretch(StretchState.Both);
+        _core.Leader.Sites = new SiteView("east", SiteLink.Well);
+        _core.Admin("ShutdownBegin", new ShutdownBeginRequest());
+        Array.ForEach([1, 3, 5], osd => _core.Report(0, osd, refused: true));
+
+        _core.Pass(100, 0, 2, 4);
+        Assert.Null(_core.Map.Stretch!.Lost);
+
+        _core.Pass(30, 0, 2, 4);
+        Assert.Equal("west", _core.Map.Stretch!.Lost);
+    }
+
+    [Fact]
     public void TheBalancerEvensOutEachSiteByItself()
     {
         _core.Admin("PoolCreate", new PoolCreateRequest { Name = "many", PgNum = 128 });

@@ -184,15 +184,17 @@ public sealed class OutageTests
             "Status Ready Health MonStatus StretchStatus LogLast Watch OsdTree OsdDump GatewayList PoolList PoolHeat "
             + "PoolTrashList PgList PgQuery PgListInconsistent MapGet CrushGet ConfigGet BlocklistList OsdOkToStop "
             + "OsdSafeToDestroy ClusterFigures OsdMetrics SlowOps CrushRuleList PoolAutoscaleStatus Sessions AuthList "
-            + "AuthorityGet AuthorityStatus TokenList NodeProbe DataHealth AuditList NotifyList NotifyTest";
+            + "AuthorityGet AuthorityStatus TokenList NodeProbe DataHealth AuditList NotifyList NotifyTest DiskKeyGet";
         const string AddOrTidy =
             "LogNote OsdTrust OsdCreate OsdUnsetFlag PoolCreate PoolTrashRestore PoolTierPause PoolSnapshotCreate "
             + "PoolSnapshotPublish PoolSnapshotRemove NamespaceTagCreate VolumeRelease TierWishSet PgScrub Balance "
             + "BlocklistRemove OsdClearErrors OsdIdentify HealthMute HealthUnmute MonAdd AuthCreate AuthRenew "
             + "AuthRotate AuthPassword AuthorityBegin AuthorityCancel AuthorityConfirm TokenCreate TokenRemove "
-            + "DaemonCertify NodeJoin NamespaceRetire AuditReport NotifyAdd NotifyRemove";
-        const string AreAboutWhatHasStopped = "OsdLost PgMarkUnfoundLost GatewayRemove PoolTrashPurge";
-        const string RefuseToCutOff = "MonRemove FinishUpgrade NetworkSet AuthoritySwitch AuthorityFinish";
+            + "DaemonCertify NodeJoin NamespaceRetire AuditReport NotifyAdd NotifyRemove DiskKeyCreate DiskKeyConfirm "
+            + "MaintenanceExit ShutdownBegin";
+        const string AreAboutWhatHasStopped = "OsdLost PgMarkUnfoundLost GatewayRemove PoolTrashPurge NodesReaddress";
+        const string RefuseToCutOff =
+            "MonRemove FinishUpgrade NetworkSet AuthoritySwitch AuthorityFinish MaintenanceEnter NodeDrain";
         string[] others = $"{Read} {AddOrTidy} {AreAboutWhatHasStopped} {RefuseToCutOff}".Split(' ');
         var methods = Rpc.Admin.Monitor.Descriptor.Methods;
         Assert.Equal(methods.Select(one => one.Name).Order(), others.Concat(OutageCheck.Judged).Order());

@@ -76,8 +76,8 @@ public sealed class ServiceOutageTests
             await RefusedAsync($"the new secret: {Host}", () => services.Targets.AddAsync(again, Cautious, default));
 
             ClusterMap map = _world.Store.Client.Map!;
-            Assert.Equal(Open, await OpenVolumes.NameAsync(_world.Store, map.VisiblePools, _ => true, default));
-            Assert.Null(await OpenVolumes.NameAsync(_world.Store, [map.FindPool("fast")!], _ => true, default));
+            Assert.Equal(Open, await OpenVolumes.NameAsync(_world.Store, map.VisiblePools, (_, _) => true, default));
+            Assert.Null(await OpenVolumes.NameAsync(_world.Store, [map.FindPool("fast")!], (_, _) => true, default));
             gateway.Stop();
         });
 

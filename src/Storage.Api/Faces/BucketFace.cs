@@ -31,6 +31,11 @@ internal sealed class BucketFace(ApiCalls calls) : BucketApi.BucketApiBase
             services.Buckets.SetQuotaAsync
         );
 
+    public override Task<BucketChange> ConfigureBucket(ConfigureBucketRequest request, ServerCallContext context) =>
+        calls.RunAsync<ConfigureBucketRequest, BucketChange>(request, context, services =>
+            services.Buckets.ConfigureAsync
+        );
+
     public override Task<BucketInfo> SetBucketPool(SetBucketPoolRequest request, ServerCallContext context) =>
         calls.RunAsync<SetBucketPoolRequest, BucketInfo>(request, context, services => services.Buckets.SetPoolAsync);
 

@@ -13,7 +13,7 @@ internal static class GatewayCommands
     private const int MostNamed = 5;
 
     public static Command Build() =>
-        StorageCommand.Group("gateway", "The cluster's NBD and S3 gateways.", List(), Remove());
+        StorageCommand.Group("gateway", "The cluster's NBD and S3 gateways.", List(), Remove(), Keepalived());
 
     /// <summary>One line of <c>status</c> for each kind of gateway.</summary>
     public static IEnumerable<string> StatusLines(GatewaySummary gateways)
@@ -67,6 +67,45 @@ internal static class GatewayCommands
                 run.Print(reply, console => console.Write(table));
             }
         );
+
+    private static Verb Keepalived()
+    {
+        var address = new Argument<string>("ADDRESS") { Description = "The IP address that the nodes are to share." };
+        var kinds = new Option<string[]>("--for")
+        {
+            Description = "The gateway that clients reach there; default s3. Give it twice for both.",
+            DefaultValueFactory = _ => ["s3"],
+        }.AcceptOnlyFromAmong("s3", "nbd");
+        var router = new Option<int?>("--router-id")
+        {
+            Description = "VRRP's number, 1 to 255, unique in the network; default the address's last byte.",
+        };
+        return new Verb(
+            "keepalived",
+            "Prints this node's configuration for keepalived, with which one address survives the loss of a node.",
+            "storage gateway keepalived 10.0.0.100 > /etc/keepalived/keepalived.conf"
+        )
+        {
+            address,
+            kinds,
+            router,
+        }.Does(
+            (run, _) =>
+            {
+                NodeFile node = NodeFile.TryRead(Nodes.NodeOptions.ClusterOf(run).Folder)
+                    ?? throw new OperatorException("run this on each node that is to share the address.");
+                var made = Storage.Nodes.SharedAddress.Describe(
+                    node,
+                    run.Get(address),
+                    run.Get(kinds)!,
+                    run.Get(router)
+                );
+                made.Advice.ToList().ForEach(ServiceCalls.Warn);
+                run.Print(made, made.Text);
+                return Task.CompletedTask;
+            }
+        );
+    }
 
     private static Verb Remove()
     {

@@ -34,6 +34,7 @@ internal static class OsdCommands
             OsdDiskCommands.Activate(),
             OsdDiskCommands.Deactivate(),
             OsdDiskCommands.Convert(),
+            RecoveryCommands.Unlock(),
             Change(
                 "out",
                 "Takes OSDs out of data placement; their data moves elsewhere.",

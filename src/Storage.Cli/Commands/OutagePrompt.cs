@@ -13,7 +13,8 @@ internal sealed class OutagePrompt(Invocation run)
 {
     private readonly HashSet<string> _said = new(StringComparer.Ordinal);
 
-    private OutageCheck Check =>
+    /// <summary>Finds out whom a change would stop.</summary>
+    public OutageCheck Check =>
         field ??= new OutageCheck(
             () => run.Admin,
             (map, cancellation) => ConnectedDaemons.ListSessionsAsync(run.Cluster, map, cancellation),

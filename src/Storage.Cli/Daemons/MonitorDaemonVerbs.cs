@@ -82,7 +82,11 @@ internal static class MonitorDaemonVerbs
                     DaemonSettings settings = DaemonOptions.Settings(run, options.Fsid);
                     AddressRules.Check(options.Self.Address, settings.Home.MayLeaveLoopback);
                     AddressRules.Check(options.Self.AdminAddress, settings.Home.MayLeaveLoopback);
-                    options = options with { BindHost = DaemonOptions.Bind(run, options.Self.Address, settings.Home) };
+                    options = options with
+                    {
+                        BindHost = DaemonOptions.Bind(run, options.Self.Address, settings.Home),
+                        ToldAddresses = settings.Home.MonitorAddresses,
+                    };
                     return DaemonHost.RunAsync($"mon.{options.Self.Name}", settings, context => new MonitorProcess(
                         context,
                         folder,

@@ -26,6 +26,8 @@ internal static class LocalCommands
             "A whole cluster: on this machine, or on several.",
             NodeCommands.Create(),
             NodeCommands.Secure(),
+            MaintenanceCommands.Shutdown(),
+            MaintenanceCommands.Readdress(),
             Sites.StretchCommands.Build(),
             RecoveryCommands.Export(),
             RecoveryCommands.Import(),

@@ -198,6 +198,8 @@ internal static class NodeCommands
             "node",
             "This machine's part of the cluster, and the list of all nodes.",
             NodeListCommand.Create(),
+            MaintenanceCommands.Maintenance(),
+            MaintenanceCommands.Remove(),
             new Verb(
                 "start",
                 "Starts its daemons that do not run. With systemd a boot does that.",

@@ -49,7 +49,7 @@ internal static class NodeListCommand
                 node.Name,
                 node.Address,
                 node.Daemons.Count,
-                ListOf(node.Down),
+                node.MaintenanceSinceUnixMs is null ? ListOf(node.Down) : "in maintenance",
                 Amount.Bytes(node.UsedBytes),
                 Amount.Bytes(node.TotalBytes),
                 node.DatabaseRoomBytes is { } room ? Amount.Bytes(room) : "-",

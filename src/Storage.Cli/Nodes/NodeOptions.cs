@@ -14,10 +14,6 @@ internal static class NodeOptions
             "IP address or DNS name under which other nodes reach this one; for 'join' default its address on "
             + "the way to the monitors.",
     };
-    private static readonly Option<string?> s_bind = new("--bind")
-    {
-        Description = "IP address to listen on where that is another one, as behind NAT; 0.0.0.0 for all.",
-    };
     private static readonly Option<int?> s_portBase = new("--port-base")
     {
         Description = "First of its 100 ports, 1024 to 65000; default 10800.",
@@ -31,6 +27,12 @@ internal static class NodeOptions
         Description = "A CRUSH bucket above it, as in rack=r1.",
         HelpName = "TYPE=NAME",
     };
+
+    public static Option<string?> Bind { get; } =
+        new("--bind")
+        {
+            Description = "IP address to listen on where that is another one, as behind NAT; 0.0.0.0 for all.",
+        };
 
     public static Option<string?> Name { get; } =
         new("--name") { Description = "The node's name; default the machine's." };
@@ -51,7 +53,7 @@ internal static class NodeOptions
     public static Verb AddTo(Verb verb)
     {
         Array.ForEach<Option>(
-            [s_address, s_bind, Name, s_location, s_names, s_portBase, DaemonOptions.FaultInjectionOption],
+            [s_address, Bind, Name, s_location, s_names, s_portBase, DaemonOptions.FaultInjectionOption],
             verb.Add
         );
         return verb;
@@ -61,7 +63,7 @@ internal static class NodeOptions
         new(
             Path.TrimEndingDirectorySeparator(NodeFile.FindFolder(run.Data)),
             run.Get(s_address),
-            run.Get(s_bind),
+            run.Get(Bind),
             run.Get(Name),
             run.Get(s_portBase),
             run.Get(s_names) ?? [],

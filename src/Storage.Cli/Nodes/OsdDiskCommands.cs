@@ -25,6 +25,10 @@ internal static class OsdDiskCommands
         Description = "Each OSD's database partition; default 4 % of its disk, and at least 4GiB or a quarter of it.",
         HelpName = "SIZE",
     };
+    private static readonly Option<bool> s_encrypt = new("--encrypt")
+    {
+        Description = "Encrypt data, database and journal with LUKS2. The monitors keep the key.",
+    };
 
     public static Verb Add()
     {
@@ -39,6 +43,10 @@ internal static class OsdDiskCommands
             Description =
                 $"OSDs on each disk, 1 to {DiskLayout.MostSplits}: an OSD is one thread, a fast NVMe feeds several.",
             DefaultValueFactory = _ => 1,
+        };
+        var mayExist = new Option<bool>("--may-exist")
+        {
+            Description = "Succeed also if all the disks have their OSDs already, as scripts need it.",
         };
         return new Verb(
             "add",
@@ -55,7 +63,9 @@ internal static class OsdDiskCommands
             s_fast,
             split,
             s_databaseSize,
+            s_encrypt,
             s_wipe,
+            mayExist,
         }.Changes(
             async (run, node) =>
             {
@@ -73,13 +83,17 @@ internal static class OsdDiskCommands
                 var added = new List<AddedOsd>();
                 await new OsdAddition(node).AddAsync(
                     paths,
-                    OptionsOf(run, run.Get(s_fast)),
+                    OptionsOf(run, run.Get(s_fast)) with
+                    {
+                        MayExist = run.Get(mayExist),
+                    },
                     run.Get(split),
                     run.Get(deviceClass),
                     (osd, plan) =>
                     {
                         Report(
                             $"osd.{osd} runs on {plan.Target.Disk.Path}, {Amount.Bytes(plan.ShareBytes)}"
+                                + (plan.IsEncrypted ? ", encrypted" : "")
                                 + (
                                     plan.Layout is { } layout
                                         ? $"; its database has {Amount.Bytes(layout.DatabaseBytes)}"
@@ -101,7 +115,9 @@ internal static class OsdDiskCommands
                 );
                 run.Print(
                     added,
-                    added.Count > 0 ? $"{added.Count} OSD(s) added" : "no disk here is empty; see 'storage disk ls'"
+                    added.Count > 0 ? $"{added.Count} OSD(s) added"
+                        : paths.Length > 0 ? "no OSD was missing"
+                        : "no disk here is empty; see 'storage disk ls'"
                 );
             }
         );
@@ -121,6 +137,7 @@ internal static class OsdDiskCommands
             device,
             s_fast,
             s_databaseSize,
+            s_encrypt,
             s_wipe,
             sure,
         }.Changes(
@@ -349,7 +366,10 @@ internal static class OsdDiskCommands
             run.Get(s_wipe),
             fast,
             run.Get(s_databaseSize) is { } size ? Amount.ParseBytes(size, ServiceCalls.Warn) : null
-        );
+        )
+        {
+            Encrypt = run.Get(s_encrypt),
+        };
 
     private static Verb Changes(this Verb verb, Func<Invocation, NodeOsds, Task> change) =>
         verb.Does((run, cancellation) => HoldAsync(run, node => change(run, node), cancellation));

@@ -5,14 +5,15 @@ using Storage.Cluster;
 using Storage.Coding;
 using Storage.Nodes;
 using Storage.Nodes.Administration;
+using Storage.Nodes.Osds;
 using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
 namespace Storage.Cli.Nodes;
 
-/// <summary><c>cluster export</c>, <c>cluster import</c> and <c>mon rebuild</c>: for the day when all monitors are
-/// lost.</summary>
+/// <summary><c>cluster export</c>, <c>cluster import</c>, <c>mon rebuild</c> and <c>osd unlock</c>: for the day when
+/// all monitors are lost.</summary>
 internal static class RecoveryCommands
 {
     private static readonly Argument<string> s_file = new("FILE") { Description = "The export." };
@@ -30,24 +31,35 @@ internal static class RecoveryCommands
     {
         Description = "OSDs that do not answer are gone for good.",
     };
+    private static readonly Option<bool> s_withoutKeys = new("--without-disk-keys")
+    {
+        Description = "Also if the key of encrypted OSDs is lost. Each of them is then lost when its node reboots.",
+    };
+    private static readonly Option<bool> s_offline = new("--from-stopped-monitor")
+    {
+        Description = "Read the folder of this node's stopped monitor, when the quorum is lost for good.",
+    };
 
     public static Verb Export() =>
         new Verb(
             "export",
-            "Writes the map, identities, settings and the authority's key to an encrypted file.",
+            "Writes the map, identities, settings, and the keys of the authority and of disks to an encrypted file.",
             "storage cluster export state.bin --key-file passphrase"
         )
         {
             s_file,
             s_key,
+            s_offline,
         }.Does(
             async (run, cancellation) =>
             {
                 byte[] passphrase = PassphraseOptions
                     .Read(run.Get(s_key), "passphrase for the export", twice: true)
                     .ToByteArray();
-                using AdminClient admin = run.Cluster.ConnectAdmin(onlyTls: true);
-                StateExport state = await StateExport.ReadAsync(admin, cancellation);
+                using AdminClient? admin = run.Get(s_offline) ? null : run.Cluster.ConnectAdmin(onlyTls: true);
+                StateExport state = admin is null
+                    ? StateExport.ReadStoppedMonitor(run.Cluster)
+                    : await StateExport.ReadAsync(admin, cancellation);
                 string path = Path.GetFullPath(run.Get(s_file));
                 if (path.StartsWith("/dev/", StringComparison.Ordinal))
                 {
@@ -55,6 +67,7 @@ internal static class RecoveryCommands
                 }
 
                 UserOutputStream.WriteAll(path, state.Seal(passphrase), ownerOnly: true);
+                await (admin is null ? Task.CompletedTask : state.ConfirmDiskKeysAsync(admin, cancellation));
                 run.Print(
                     new ExportedState { File = path, Epoch = state.Map.Epoch.Value },
                     $"{path} holds the cluster's state of epoch {state.Map.Epoch}"
@@ -76,17 +89,14 @@ internal static class RecoveryCommands
                     s_key,
                     s_osds,
                     s_sure,
+                    s_withoutKeys,
                 }
             )
             .Does(
                 (run, cancellation) =>
                 {
-                    byte[] file = ReadSmall(run.Get(s_file));
-                    StateExport state = StateExport.Open(
-                        file,
-                        PassphraseOptions.Read(run.Get(s_key), "passphrase of the export").ToByteArray()
-                    );
-                    return RebuildAsync(run, state.Authorities, state.Map, cancellation);
+                    StateExport state = OpenExport(run, run.Get(s_file));
+                    return RebuildAsync(run, state.Authorities, state, cancellation);
                 }
             );
 
@@ -116,6 +126,7 @@ internal static class RecoveryCommands
                     recoveryFile,
                     s_osds,
                     s_sure,
+                    s_withoutKeys,
                 }
             )
             .Does(
@@ -129,6 +140,60 @@ internal static class RecoveryCommands
             );
     }
 
+    public static Verb Unlock()
+    {
+        var export = new Option<string?>("--export")
+        {
+            Description = "The file of 'cluster export' that holds the key.",
+            HelpName = "FILE",
+        };
+        return new Verb(
+            "unlock",
+            "Opens this node's encrypted OSDs with the key of an export, when the monitors are lost or lack it. With "
+                + "only --data and an OSD's folder, it waits for the monitors' key, as the unit storage-unlock@ does.",
+            "storage osd unlock --export state.bin",
+            "storage osd unlock --data /var/lib/storage/osd.3"
+        )
+        {
+            export,
+            s_key,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                if (run.Get(export) is { } file)
+                {
+                    ClusterFile cluster = NodeOptions.ClusterOf(run);
+                    StateExport state = OpenExport(run, file);
+                    string[] osds = await OsdUnlocking.WithExportAsync(
+                        cluster,
+                        state,
+                        NodeOptions.Report,
+                        cancellation
+                    );
+                    run.PrintStrings(
+                        osds,
+                        osds.Length > 0 ? $"unlocked: {string.Join(", ", osds)}" : "no OSD here is encrypted"
+                    );
+                    return;
+                }
+
+                string folder =
+                    run.Data is not null && DaemonFile.Exists(run.Data)
+                        ? Path.GetFullPath(run.Data)
+                        : throw new OperatorException(
+                            "give --export FILE. With a quorum, 'storage node start' is enough."
+                        );
+                await OsdUnlocking.AwaitMonitorsAsync(folder, NodeOptions.Report, cancellation);
+            }
+        );
+    }
+
+    private static StateExport OpenExport(Invocation run, string path) =>
+        StateExport.Open(
+            ReadSmall(path),
+            PassphraseOptions.Read(run.Get(s_key), "passphrase of the export").ToByteArray()
+        );
+
     private static byte[] ReadSmall(string path) =>
         UserText.ReadFile(path, StateExport.Longest) is { Length: > 0 } content
             ? content
@@ -137,16 +202,15 @@ internal static class RecoveryCommands
     private static async Task RebuildAsync(
         Invocation run,
         Authority[] authorities,
-        ClusterMap? exported,
+        StateExport? export,
         CancellationToken cancellation
     )
     {
-        ClusterMap map = await new MonitorRebuild(NodeOptions.Read(run), run.Get(s_sure), NodeOptions.Report).RunAsync(
-            authorities,
-            exported,
-            (run.Get(s_osds) ?? []).Select(AddressRules.Parse),
-            cancellation
-        );
+        ClusterMap map = await new MonitorRebuild(NodeOptions.Read(run), run.Get(s_sure), NodeOptions.Report)
+        {
+            Export = export,
+            MayLackDiskKeys = run.Get(s_withoutKeys),
+        }.RunAsync(authorities, export?.Map, (run.Get(s_osds) ?? []).Select(AddressRules.Parse), cancellation);
         NodeOptions.Report(
             map.Security.IsEnforced
                 ? "Next: 'storage token create' here; on each other node 'storage node stop', then the line "

@@ -11,7 +11,7 @@ namespace Storage.Cli.Volumes;
 /// <summary><c>volume qos</c>: how fast a volume's clients may be.</summary>
 internal static class VolumeLimitCommands
 {
-    private const string NoLimit = "none";
+    private const string NoLimit = Services.RateText.None;
 
     private static readonly Limit[] s_limits =
     [
@@ -179,48 +179,14 @@ internal static class VolumeLimitCommands
         {
             if (run.Get(limit.Option) is { } text)
             {
-                limit.Field.SetValue(rates ??= new(), ParseRate(text, limit.CountsBytes));
+                limit.Field.SetValue(
+                    rates ??= new(),
+                    Services.RateText.Parse(text, limit.CountsBytes, ServiceCalls.Warn)
+                );
             }
         }
 
         return rates;
-    }
-
-    // RATE, RATE:BURST, RATE:BURST:TIME or 'none'.
-    private static Rate ParseRate(string text, bool countsBytes)
-    {
-        if (text == NoLimit)
-        {
-            return new Rate();
-        }
-
-        string[] parts = text.Split(':');
-        if (parts.Length > 3)
-        {
-            throw new OperatorException($"'{text}' is no limit; write for example 2000 or 2000:8000:60s.");
-        }
-
-        var rate = new Rate { PerSecond = Number(parts[0]) };
-        if (rate.PerSecond == 0)
-        {
-            throw new OperatorException($"a limit of 0 would stop the volume; '{NoLimit}' lifts a limit.");
-        }
-
-        if (parts.Length > 1)
-        {
-            rate.Burst = Number(parts[1]);
-            rate.BurstSeconds =
-                parts.Length < 3
-                    ? 1
-                    : Durations
-                        .Parse(parts[2], TimeSpan.FromMilliseconds(100), TimeSpan.FromDays(1), warn: ServiceCalls.Warn)
-                        .TotalSeconds;
-        }
-
-        return rate;
-
-        long Number(string part) =>
-            countsBytes ? ByteRates.Parse(part, ServiceCalls.Warn) : Amount.ParseCount(part, "operations");
     }
 
     private static string Describe(Rates rates, long operationBytes)

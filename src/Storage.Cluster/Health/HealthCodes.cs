@@ -169,6 +169,34 @@ public static class HealthCodes
             "When the maintenance is over, run `storage osd unset FLAG`."
         );
 
+    public static HealthCode HostMaintenance { get; } =
+        Warning(
+            "HOST_MAINTENANCE",
+            Disks,
+            "A host is [in maintenance](../operate/operations.md#maintenance-of-a-node), so the monitors do not mark "
+                + "its OSDs out, and its data has fewer copies while they are down.",
+            "When the work is done, run `storage node maintenance exit HOST`. If the host stays away, add `--now`."
+        );
+
+    public static HealthCode DiskKeyNotExported { get; } =
+        Warning(
+            "DISK_KEY_NOT_EXPORTED",
+            Disks,
+            "Only the monitors have the key of the [encrypted disks](../operate/nodes.md#encrypted-disks). If all "
+                + "monitors were lost, the data on those disks would be lost too.",
+            "Run `storage cluster export FILE`, and keep that file and its passphrase away from the cluster."
+        );
+
+    public static HealthCode DiskKeyMissing { get; } =
+        Error(
+            "DISK_KEY_MISSING",
+            Disks,
+            "The monitors were rebuilt without the key of some encrypted OSDs. Each of them is lost when its "
+                + "node reboots.",
+            "Run `storage osd unlock --export FILE` on a node with a monitor. Without an export, reboot no node, "
+                + "and give those OSDs a new store, one after the other, with `storage osd replace`."
+        );
+
     public static HealthCode OsdDiskFailing { get; } =
         Warning(
             "OSD_DISK_FAILING",
@@ -643,6 +671,16 @@ public static class HealthCodes
             S3 gateways do the counting, so check that one runs, and read its log. `storage s3 bucket recount BUCKET`
             counts the bucket now.
             """
+        );
+
+    public static HealthCode ClusterNetworkDown { get; } =
+        Warning(
+            "CLUSTER_NETWORK_DOWN",
+            Network,
+            "Some OSDs cannot use the [second network](../operate/networks.md#a-second-network-for-copies). They "
+                + "send copies and recovery over the first one, which clients share.",
+            "Check the named hosts' addresses, cables, firewalls and MTU in that network. The OSDs return to it by "
+                + "themselves."
         );
 
     public static HealthCode NetworkLinkBad { get; } =

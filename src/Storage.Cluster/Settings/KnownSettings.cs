@@ -328,6 +328,16 @@ public static class KnownSettings
             "Any client can send these headers."
         );
 
+    public static Setting<NetworkRanges?> ClusterNetwork { get; } =
+        Declare(
+            "cluster_network",
+            Networks(),
+            "",
+            "the [second network](../operate/networks.md#a-second-network-for-copies), over which OSDs send copies "
+                + "and recovery",
+            "One network is enough for most clusters."
+        );
+
     public static Setting<Uri?> AuditSyslog { get; } =
         Declare(
             "audit_syslog_address",

@@ -112,6 +112,11 @@ internal static class SettingValues
             text => TrustedProxies.Parse(text) is { } proxies ? (true, proxies) : default
         );
 
+    public static SettingValues<NetworkRanges?> Networks() =>
+        new("", "ADDRESS/BITS,...", $"names up to {NetworkRanges.Most} networks, as 10.1.0.0/24,10.2.0.0/24", text =>
+            NetworkRanges.Parse(text) is { } ranges ? (true, ranges) : default
+        );
+
     public static SettingValues<Uri?> SyslogServer() =>
         new(
             "",

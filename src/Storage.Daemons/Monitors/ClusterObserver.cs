@@ -44,6 +44,9 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     /// <summary>The monitor's process: its log, folder and identity.</summary>
     public DaemonContext Context => context;
 
+    /// <summary>Is cancelled when the monitor ends.</summary>
+    public CancellationToken Ending => _ending.Token;
+
     internal string Folder => folder;
 
     /// <summary>The monitor was started with <c>--fault-injection</c>.</summary>

@@ -15,7 +15,7 @@ using Storage.Security;
 namespace Storage.Daemons.Web;
 
 /// <summary>A daemon's web server: <c>/metrics</c> and <c>/metrics/ceph</c>, in a secure cluster for identities with
-/// <c>cluster r</c>, and <c>/incident</c> for administrators.</summary>
+/// <c>cluster r</c>, <c>/stop</c> for those with <c>cluster rw</c>, and <c>/incident</c> for administrators.</summary>
 /// <param name="context">The daemon.</param>
 /// <param name="map">Its newest map; asked on any thread.</param>
 public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IAsyncDisposable
@@ -101,9 +101,10 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
 
     private async Task ServeAsync(HttpContext call)
     {
-        bool isIncident = call.Request.Path == "/incident";
+        bool isIncident = call.Request.Path == "/incident",
+            isStop = call.Request.Path == StopOrder.Path;
         if (
-            (isIncident || call.Request.Path.StartsWithSegments("/metrics"))
+            (isIncident || isStop || call.Request.Path.StartsWithSegments("/metrics"))
             && HostCheck.IsForeign(call.Request, context.Label.Host)
         )
         {
@@ -112,6 +113,12 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
                 403,
                 "without TLS, name the daemon by its IP address, its host's name or as localhost"
             );
+            return;
+        }
+
+        if (isStop)
+        {
+            await StopEndpoint.ServeAsync(call, context, map(), AllowsPlain);
             return;
         }
 

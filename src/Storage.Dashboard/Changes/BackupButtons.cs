@@ -11,6 +11,24 @@ internal static class BackupButtons
         new("volume backup create", Privilege.Volumes, "{volume} --target={target} --detach", CreateAsync),
         new("volume restore", Privilege.Volumes, "{backup} {+name} --target={target} --detach", RestoreAsync),
         new("volume backup rm", Privilege.Volumes, "!{*backup} --target={target}", RemoveAsync),
+        new(
+            "volume backup target add",
+            Privilege.Admin,
+            "{name} {bucket} --endpoint={endpoint}? --region={region} --access-key={access} --secret-key={secret} "
+                + "--passphrase={=passphrase}? --allow={allow}? --create-bucket? --read-only?",
+            AddTargetAsync
+        )
+        {
+            Kind = WorkKind.Data,
+            HasPrivateArguments = true,
+        },
+        new("volume backup target rm", Privilege.Admin, "!{name}", async run =>
+        {
+            await run.CallAsync(all =>
+                all.BackupTargets.RemoveAsync(new() { Name = run.Subject }, run.Caller, default)
+            );
+            return $"backup target {run.Subject} is forgotten; its backups stay in the bucket";
+        }) { Kind = WorkKind.Data },
         new("volume accept-lapse", Privilege.Volumes, "!{volume}", AcceptAsync),
     ];
 
@@ -32,6 +50,34 @@ internal static class BackupButtons
             Exclusive = true,
         };
         return Tell(await run.CallAsync(all => all.Jobs.StartAsync(all.RestoreJob, request, run.Caller, default)));
+    }
+
+    private static async Task<string> AddTargetAsync(ChangeRun run)
+    {
+        Change form = run.Change;
+        if (
+            (form.FindOption("passphrase") ?? "")
+            != (form.Fields.FirstOrDefault(one => one.Name == "again").Value ?? "")
+        )
+        {
+            throw new Coding.OperatorException("the two passphrases differ.");
+        }
+
+        var request = new AddBackupTargetRequest
+        {
+            Name = run.Subject,
+            Url = form.Values[1],
+            Endpoint = form.FindOption("endpoint") ?? "",
+            Region = form.Option("region"),
+            AccessKey = form.Option("access-key"),
+            SecretKey = form.Option("secret-key"),
+            Passphrase = Google.Protobuf.ByteString.CopyFromUtf8(form.FindOption("passphrase") ?? ""),
+            Allow = { form.FindOption("allow")?.Split([',', ' '], StringSplitOptions.RemoveEmptyEntries) ?? [] },
+            CreateBucket = form.Has("create-bucket"),
+            ReadOnly = form.Has("read-only"),
+        };
+        BackupTarget target = await run.CallAsync(all => all.BackupTargets.AddAsync(request, run.Caller, default));
+        return $"backup target {target.Name} is {target.Url}, {(target.Encrypted ? "" : "not ")}encrypted";
     }
 
     private static async Task<string> AcceptAsync(ChangeRun run)

@@ -14,6 +14,16 @@ internal static class BucketButtons
         new("s3 bucket rm", Privilege.Buckets, "!{bucket}", RemoveAsync),
         new("s3 bucket recount", Privilege.Buckets, "{bucket}", RecountAsync),
         new("s3 bucket set", Privilege.Buckets, "{bucket} --tier={tier}", SetTierAsync),
+        Setting("versioning", "{bucket} {state}", form => new() { Versioning = form.Values[1] }),
+        Setting("policy", "!{bucket} {#policy}", form =>
+            new() { Policy = form.Values[1] is "none" ? "" : form.Values[1] }
+        ),
+        Setting(
+            "lifecycle",
+            "!{bucket} {rule} --prefix={=prefix}? --expire-days={days}? --old-version-days={versions}? "
+                + "--upload-days={uploads}? --remove?",
+            form => form.Has("remove") ? new() { RemoveRule = form.Values[1] } : new() { Rule = RuleOf(form) }
+        ),
         new("s3 bucket rm-object", Privilege.Buckets, "!{bucket} {*%key}", RemoveObjectAsync),
         new("s3 bucket share", Privilege.Buckets, "{bucket} {*%key} --endpoint={endpoint} --for={time}", ShareAsync),
         new(
@@ -29,6 +39,25 @@ internal static class BucketButtons
         new("s3 user resume", Privilege.Admin, "{name}", ResumeUserAsync) { Kind = WorkKind.Data },
         new("s3 user rm", Privilege.Admin, "!{name}", RemoveUserAsync) { Kind = WorkKind.Data },
     ];
+
+    private static Button Setting(string name, string pattern, Func<Change, ConfigureBucketRequest> read) =>
+        new($"s3 bucket {name}", Privilege.Buckets, pattern, async run =>
+        {
+            ConfigureBucketRequest request = read(run.Change);
+            request.Bucket = run.Subject;
+            await run.CallAsync(all => all.Buckets.ConfigureAsync(request, run.Caller, default));
+            return $"the {name} of bucket {run.Subject} is changed"
+                + (request.Rule is { } rule ? $"; rule {rule.Id} holds for {BucketRules.ScopeOf(rule)}" : "");
+        }) { HasPrivateArguments = name == "policy" };
+
+    private static BucketRule RuleOf(Change form) =>
+        BucketRules.Of(
+            form.Values[1],
+            form.FindOption("prefix"),
+            form.FindCount("expire-days", "days"),
+            form.FindCount("old-version-days", "days"),
+            form.FindCount("upload-days", "days")
+        );
 
     private static async Task<string> CreateAsync(ChangeRun run)
     {

@@ -14,6 +14,8 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
     private static readonly Dictionary<string, Button> s_all = ClusterButtons
         .All.Concat(PoolButtons.All)
         .Concat(VolumeButtons.All)
+        .Concat(NodeButtons.All)
+        .Concat(ScheduleButtons.All)
         .Concat(BackupButtons.All)
         .Concat(MirrorButtons.All)
         .Concat(TargetButtons.All)
@@ -29,11 +31,20 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
     /// <summary>What the confirmation says; null for the command's own description.</summary>
     public string? Warning { get; init; }
 
+    /// <summary>Finds out what the change would hit, for the confirmation; null if the button does not tell.</summary>
+    public Func<ChangeRun, Task<IEnumerable<string>>>? Stakes { get; init; }
+
     /// <summary>The command's name. It differs from <see cref="Verb"/> if a command has several buttons.</summary>
     public string Command { get; init; } = Verb;
 
     /// <summary>The command takes all values of <c>{*name}</c> at once; otherwise it runs once for each.</summary>
     public bool TakesList { get; init; }
+
+    /// <summary>Viewers may learn only its first argument.</summary>
+    public bool HasPrivateArguments { get; init; }
+
+    /// <summary>Whether a button <see cref="HasPrivateArguments"/>.</summary>
+    public static bool HidesArguments(string verb) => s_all.GetValueOrDefault(verb)?.HasPrivateArguments == true;
 
     /// <summary>Whether <c>storage rehearse</c> takes the command of a button.</summary>
     public static bool CanBeRehearsed(string verb) =>

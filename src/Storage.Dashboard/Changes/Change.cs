@@ -14,6 +14,7 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     public const string Insist = "--yes-i-really-mean-it";
 
     private const int LongestValue = 1024;
+    private const int LongestDocument = 32 << 10;
     private const int MostSubjects = 100;
 
     /// <summary>The form's fields, to send it again.</summary>
@@ -68,6 +69,10 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     public string? FindOption(string name) =>
         Options.FirstOrDefault(option => option.StartsWith($"--{name}=", StringComparison.Ordinal))?.Split('=', 2)[1];
 
+    /// <summary>The value of such an option as a count of some units, such as days.</summary>
+    public int? FindCount(string name, string units) =>
+        FindOption(name) is { } text ? (int)Math.Min(Amount.ParseCount(text, units), int.MaxValue) : null;
+
     /// <summary>Whether the change has an option without a value, such as <c>read-only</c>.</summary>
     public bool Has(string flag) => Options.Contains($"--{flag}");
 
@@ -84,6 +89,12 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
         Several is null
             ? string.Join(' ', ["storage", .. Verb, .. ShownArguments])
             : string.Join('\n', Several.Select(step => step.ToString()));
+
+    /// <summary>The same for the cluster's log, which viewers read too.</summary>
+    public string ToPublicString() =>
+        Button.HidesArguments(string.Join(' ', Verb))
+            ? string.Join(' ', ["storage", .. Verb, ShellWord.Quote(Values[0]), "…"])
+            : ToString();
 
     private static string[] SubjectsOf(Button button, IFormCollection form)
     {
@@ -114,12 +125,13 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
 
         bool IsGiven(string word) =>
             Field().Match(word) is { Success: true } field
-                ? !string.IsNullOrWhiteSpace(form[field.Groups["name"].Value])
+                ? form[field.Groups["name"].Value].ToString() is var text
+                    && (field.Groups["kind"].Value == "=" ? text : text.Trim()).Length > 0
                 : form.ContainsKey(word[2..^1]);
 
         // {%name} comes percent-encoded and is taken as it is: browsers change line ends in fields.
-        // {+name} names a volume in the pool and namespace of the form's snapshot, backup or volume, unless it has a
-        // pool of its own.
+        // {+name} names a volume in the pool and namespace of the form's snapshot, backup, volume or place, unless it
+        // has a pool of its own. {#name} is a document, and {=name} keeps its spaces.
         string ValueOf(Match field)
         {
             string name = field.Groups["name"].Value;
@@ -127,18 +139,20 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
             string value = field.Groups["kind"].Value switch
             {
                 "%" => Uri.UnescapeDataString(text),
-                "+" => Beside($"{form["snapshot"]}{form["backup"]}{form["volume"]}".Trim(), text.Trim()),
+                "=" => text,
+                "+" => Beside($"{form["snapshot"]}{form["backup"]}{form["volume"]}{form["place"]}".Trim(), text.Trim()),
                 _ => text.Trim(),
             };
-            return value.Length is > 0 and <= LongestValue && !value.Contains('\0')
+            int longest = field.Groups["kind"].Value == "#" ? LongestDocument : LongestValue;
+            return value.Length > 0 && value.Length <= longest && !value.Contains('\0')
                 ? value
-                : throw new OperatorException($"'{name}' takes 1 to {LongestValue} characters.");
+                : throw new OperatorException($"'{name}' takes 1 to {longest} characters.");
         }
     }
 
     private static string Beside(string other, string name) =>
         name.Length == 0 || name.Contains('/') ? name : other[..(other.LastIndexOf('/') + 1)] + name;
 
-    [GeneratedRegex(@"\{(?<several>\*)?(?<kind>[%+]?)(?<name>\w+)\}")]
+    [GeneratedRegex(@"\{(?<several>\*)?(?<kind>[%+#=]?)(?<name>\w+)\}")]
     private static partial Regex Field();
 }

@@ -40,7 +40,7 @@ internal sealed class ChangeRunner(ClusterObserver view)
         IDisposable slot = Limits.Enter(kind);
         try
         {
-            await NoteAsync(run.User, run.Change.Steps[0].ToString(), patience);
+            await NoteAsync(run.User, run.Change.Steps[0].ToPublicString(), patience);
         }
         catch
         {
@@ -117,7 +117,7 @@ internal sealed class ChangeRunner(ClusterObserver view)
         async Task<string> NoteAndWorkAsync(ChangeRun part)
         {
             using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(10));
-            await NoteAsync(part.User, part.Change.ToString(), patience.Token);
+            await NoteAsync(part.User, part.Change.ToPublicString(), patience.Token);
             return await work(part);
         }
     }
@@ -140,7 +140,7 @@ internal sealed class ChangeRunner(ClusterObserver view)
         try
         {
             using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(10));
-            await NoteAsync(run.User, $"exit code 1 of {run.Change}", patience.Token);
+            await NoteAsync(run.User, $"exit code 1 of {run.Change.ToPublicString()}", patience.Token);
         }
         catch (Exception e)
         {

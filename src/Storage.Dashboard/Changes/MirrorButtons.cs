@@ -13,6 +13,20 @@ internal static class MirrorButtons
         {
             Kind = WorkKind.Data,
         },
+        OfPeer("create", "--site-name={site}?", async (peers, run) =>
+            "Give this token to the other cluster within a day:\n"
+            + (await peers.CreateTokenAsync(new() { Site = SiteOf(run) }, run.Caller, default)).Token
+        ),
+        OfPeer("import", "--token={#token} --site-name={site}?", async (peers, run) =>
+        {
+            var request = new ImportPeerRequest { Token = run.Change.Option("token"), Site = SiteOf(run) };
+            return $"{(await peers.ImportAsync(request, run.Caller, default)).Name} is a peer";
+        }),
+        OfPeer("rm", "!{peer}", async (peers, run) =>
+        {
+            await peers.RemoveAsync(new() { Peer = run.Subject, MustExist = true }, run.Caller, default);
+            return $"{run.Subject} is no peer any more; mirrors and copies stay";
+        }),
         Of("mirror pause", "{name}", (mirrors, run) =>
             mirrors.PauseAsync(new() { Name = run.Subject }, run.Caller, default)
         ),
@@ -39,6 +53,15 @@ internal static class MirrorButtons
         {
             Kind = WorkKind.Data,
         };
+
+    private static Button OfPeer(string verb, string pattern, Func<PeerService, ChangeRun, Task<string>> work) =>
+        new($"mirror peer {verb}", Privilege.Admin, pattern, run => run.CallAsync(all => work(all.Peers, run)))
+        {
+            Kind = WorkKind.Data,
+        };
+
+    private static OwnSite SiteOf(ChangeRun run) =>
+        run.Change.FindOption("site-name") is { } name ? new() { SiteName = name } : new();
 
     private static string Tell(MirrorResults reply)
     {

@@ -22,7 +22,10 @@ internal static class PoolButtons
             Command = "pool set",
             Warning = "Converts the pool to another redundancy. That may move all of its data, while clients go on.",
         },
-        Of("pool rm", "!{pool} --now?", RemoveAsync),
+        Of("pool rm", "!{pool} --now?", RemoveAsync) with
+        {
+            Stakes = NameContentsAsync,
+        },
         Of("pool trash restore", "{pool} --as={name}?", RestoreAsync),
         Of("pool trash purge", "!{pool}", async (admin, run) =>
             (await admin.PoolTrashPurgeAsync(new() { Pool = run.Subject })).Message
@@ -72,6 +75,38 @@ internal static class PoolButtons
             await admin.PoolSetAsync(request),
             $"pool {request.Name}: {Services.PoolSettings.Describe(key, request.Value)}"
         );
+    }
+
+    private static async Task<IEnumerable<string>> NameContentsAsync(ChangeRun run)
+    {
+        var removal = new PoolRemoveRequest
+        {
+            Name = run.Subject,
+            Confirmed = true,
+            DependentsChecked = true,
+        };
+        Task<Services.Outage> clients = run.Outages.OfRequestAsync("PoolRemove", removal, default);
+        string contents = "";
+        if (run.View.Map.FindPool(run.Subject) is { } pool && Block.VolumeName.MayHoldVolumes(pool))
+        {
+            using var patience = new CancellationTokenSource(Services.Outage.Patience);
+            try
+            {
+                var request = new Contracts.ListVolumesRequest { Pool = pool.Name, PageSize = 10 };
+                var page = await run.CallAsync(all => all.Volumes.ListAsync(request, run.Caller, patience.Token));
+                contents =
+                    "Its volumes, without those in namespaces: "
+                    + string.Join(", ", page.Volumes.Select(volume => volume.Name).DefaultIfEmpty("none"))
+                    + (page.NextPageToken.Length > 0 ? " and more." : ".");
+            }
+            catch (Exception e) when (e is OperationCanceledException || Services.Failures.Describe(e) is not null)
+            {
+                contents =
+                    $"Its volumes are not known: {Services.Failures.Describe(e) ?? "it does not answer in time."}";
+            }
+        }
+
+        return [.. contents is "" ? [] : new[] { contents }, .. (await clients).Lines];
     }
 
     private static async Task<string> RemoveAsync(MonitorClient admin, ChangeRun run)

@@ -10,7 +10,7 @@ internal static class VolumeButtons
 {
     public static IReadOnlyList<Button> All { get; } =
     [
-        new("volume create", Privilege.Volumes, "{name} --size={size}", CreateAsync),
+        new("volume create", Privilege.Volumes, "{+name} --size={size}", CreateAsync),
         new("volume resize", Privilege.Volumes, "{volume} --size={size}", ResizeAsync),
         new("volume resize --allow-shrink", Privilege.Volumes, "!{volume} --size={size}", ResizeAsync)
         {
@@ -18,6 +18,7 @@ internal static class VolumeButtons
         },
         new("volume rename", Privilege.Volumes, "{volume} {+name}", RenameAsync),
         new("volume set", Privilege.Volumes, "{volume} --tier={tier}", SetTierAsync),
+        new("volume qos", Privilege.Volumes, "{volume} --iops={iops} --bandwidth={bandwidth}", LimitAsync),
         new("volume rm", Privilege.Volumes, "!{*volume} --with-snapshots", RemoveAsync),
         new("volume clone", Privilege.Volumes, "{snapshot} {+name}", CloneAsync),
         new("volume snapshot create", Privilege.Volumes, "{*volume}@{name}", TakeSnapshotAsync),
@@ -68,6 +69,17 @@ internal static class VolumeButtons
         var request = new SetVolumeTierRequest { Volume = run.Subject, Tier = run.Change.Option("tier") };
         Volume volume = await run.CallAsync(all => all.Wishes.SetOfVolumeAsync(request, run.Caller, default));
         return $"volume {volume.FullName}: tier {(volume.HasTierWish ? volume.TierWish : "auto")}";
+    }
+
+    private static async Task<string> LimitAsync(ChangeRun run)
+    {
+        var limits = new Rates { Iops = Find("iops", countsBytes: false), Bandwidth = Find("bandwidth", true) };
+        var request = new SetVolumeQosRequest { Volume = run.Subject, Limits = limits };
+        VolumeQos qos = await run.CallAsync(all => all.Qos.SetAsync(request, run.Caller, default));
+        return $"volume {qos.Volume}: {Show.LimitsOf(qos)}";
+
+        Rate Find(string name, bool countsBytes) =>
+            RateText.Parse(run.Change.Option(name), countsBytes, run.Caller.Warn);
     }
 
     private static async Task<string> ResizeAsync(ChangeRun run)

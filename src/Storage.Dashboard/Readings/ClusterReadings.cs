@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Storage.Contracts;
 using Storage.Daemons.Monitors;
 using Storage.Observability;
+using Storage.Reactor;
 using Storage.Rpc.Admin;
 using Storage.Services;
 
@@ -23,6 +24,7 @@ internal sealed class ClusterReadings
     private readonly SharedReading<MirrorReport> _mirrors;
     private readonly ConcurrentDictionary<(DateOnly, BillGrouping), SharedReading<List<BillRow>>> _bills = new();
     private int _billsInWork;
+    private int _isRecording;
 
     public ClusterReadings(ClusterObserver view)
     {
@@ -34,6 +36,9 @@ internal sealed class ClusterReadings
         _loads = Share(MeasureLoadsAsync, 15, _ => TimeSpan.FromSeconds(1));
         _mirrors = Share(AskMirrorsAsync, 60, _ => TimeSpan.FromSeconds(4));
     }
+
+    /// <summary>The loads of volumes since somebody has first looked at one through this monitor.</summary>
+    public VolumeHistory Volumes { get; } = new();
 
     /// <summary>Reads the state of the cluster, or gives the last known one. It never fails.</summary>
     public async Task<ClusterState> ReadStateAsync()
@@ -77,6 +82,11 @@ internal sealed class ClusterReadings
     /// takes more than a second, so a page gets it when it is next refreshed.</summary>
     public async Task<IReadOnlyDictionary<string, VolumeLoad>?> ReadLoadsAsync()
     {
+        if (Interlocked.Exchange(ref _isRecording, 1) == 0)
+        {
+            RecordLoadsAsync(_view.Ending).Watch();
+        }
+
         Reading<Dictionary<string, VolumeLoad>> read = await _loads.GetAsync(TimeSpan.FromSeconds(0.1));
         return DateTimeOffset.UtcNow - read.Time < TimeSpan.FromSeconds(15) ? read.Value : null;
     }
@@ -106,6 +116,21 @@ internal sealed class ClusterReadings
 
     private SharedReading<T> Share<T>(Func<CancellationToken, Task<T>> read, int seconds, Func<TimeSpan, TimeSpan> rest)
         where T : class => new(read, TimeSpan.FromSeconds(seconds), rest, _view.Context.Log);
+
+    // A read that fails leaves a gap in the graphs.
+    private async Task RecordLoadsAsync(CancellationToken ending)
+    {
+        DateTimeOffset recorded = default;
+        while (!ending.IsCancellationRequested)
+        {
+            if (await _loads.GetAsync(VolumeHistory.Interval) is { Value: { } loads } read && read.Time != recorded)
+            {
+                Volumes.Add((recorded = read.Time).ToUnixTimeSeconds(), loads);
+            }
+
+            await Task.Delay(VolumeHistory.Interval, ending).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
 
     private async Task<HealthReply> AskHealthAsync(CancellationToken cancellation) =>
         await _view.Admin.HealthAsync(new() { Detail = true }, cancellationToken: cancellation);

@@ -1,12 +1,9 @@
 using System.Net;
-using System.Net.Security;
-using System.Security.Cryptography.X509Certificates;
 using Google.Protobuf;
-using Storage.Cluster;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Flight;
 using Storage.Hosting.Incidents;
-using Storage.Security;
+using Storage.Nodes.Administration;
 
 namespace Storage.Faults.Incidents;
 
@@ -24,31 +21,13 @@ internal interface IDaemonCaller : IDisposable
 /// <summary>Asks daemons' web servers for their evidence, under the command's identity.</summary>
 internal sealed class DaemonCaller : IDaemonCaller
 {
-    private readonly HttpClient _http;
-    private readonly string[] _schemes;
+    private readonly DaemonHttp _http;
     private readonly string _fsid;
 
     public DaemonCaller(ClusterFile cluster, TimeSpan patience)
     {
-        // The certificate is not renewed first, as for other commands: that would need a quorum.
-        IdentityFolder? identity = cluster.HasIdentity ? new IdentityFolder(cluster.Folder) : null;
-        var handler = new SocketsHttpHandler
-        {
-            UseProxy = false,
-            AllowAutoRedirect = false,
-            ConnectTimeout = patience / 2,
-        };
-        if (identity?.Current is { } own)
-        {
-            handler.SslOptions = own.Trust.ToMonitors(() => own);
-            handler.SslOptions.RemoteCertificateValidationCallback = (_, shown, _, errors) => IsDaemon(shown, errors);
-        }
-
-        _http = new HttpClient(handler) { Timeout = patience, MaxResponseContentBufferSize = IncidentFile.LongestPart };
-        _schemes =
-            identity?.Current is null ? ["http"]
-            : identity.AllowsPlain ? ["https", "http"]
-            : ["https"];
+        _http = new DaemonHttp(cluster, patience);
+        _http.Client.MaxResponseContentBufferSize = IncidentFile.LongestPart;
         _fsid = cluster.Fsid.ToString();
     }
 
@@ -60,7 +39,7 @@ internal sealed class DaemonCaller : IDaemonCaller
     )
     {
         string problem = "";
-        foreach (string scheme in _schemes)
+        foreach (string scheme in _http.Schemes)
         {
             try
             {
@@ -85,17 +64,10 @@ internal sealed class DaemonCaller : IDaemonCaller
 
     public void Dispose() => _http.Dispose();
 
-    // As for monitors, the cluster's authority vouches for a daemon, whatever address it was reached at.
-    private static bool IsDaemon(X509Certificate? shown, SslPolicyErrors errors) =>
-        shown is X509Certificate2 certificate
-        && (errors & ~SslPolicyErrors.RemoteCertificateNameMismatch) == 0
-        && PeerCertificate.Of(certificate) is { Principal.Role: not EntityRole.Client } peer
-        && peer.JudgeTime(DateTimeOffset.UtcNow) is null;
-
     private async Task<DaemonAnswer> GetAsync(Uri address, CancellationToken cancellation)
     {
         long sent = FlightRecord.Now;
-        using HttpResponseMessage response = await _http.GetAsync(address, cancellation);
+        using HttpResponseMessage response = await _http.Client.GetAsync(address, cancellation);
         long received = FlightRecord.Now;
         if (response.StatusCode != HttpStatusCode.OK)
         {

@@ -20,7 +20,7 @@ public enum LinkCondition
 }
 
 /// <summary>Daemon → monitor, once a second while a link to an OSD is bad. Body: version u8, the gateway's name, count
-/// i32, and for each link the OSD i32 and its condition u8.</summary>
+/// i32, for each link the OSD i32 and its condition u8, and whether they are of the cluster network (bool).</summary>
 /// <param name="Gateway">The sender's <see cref="GatewayRecord.Name"/>; empty if it is no gateway.</param>
 /// <param name="Links">The bad links.</param>
 public sealed record LinkReport(string Gateway, IReadOnlyList<(OsdId Osd, LinkCondition Condition)> Links)
@@ -28,19 +28,23 @@ public sealed record LinkReport(string Gateway, IReadOnlyList<(OsdId Osd, LinkCo
     private const byte FormatVersion = 1;
     private const int MostLinks = 64;
 
+    /// <summary>The links are those of the cluster network. An OSD names itself if it has no address there.</summary>
+    public bool IsOfClusterNetwork { get; init; }
+
     /// <summary>Packs the message.</summary>
     public byte[] Encode()
     {
         var writer = new WireWriter();
         writer.WriteByte(FormatVersion);
         writer.WriteString(Gateway);
-        writer.WriteInt32(Links.Count);
-        foreach ((OsdId osd, LinkCondition condition) in Links)
+        writer.WriteInt32(Math.Min(Links.Count, MostLinks));
+        foreach ((OsdId osd, LinkCondition condition) in Links.Take(MostLinks))
         {
             writer.WriteInt32(osd.Value);
             writer.WriteByte((byte)condition);
         }
 
+        writer.WriteBoolean(IsOfClusterNetwork);
         return writer.ToArray();
     }
 
@@ -57,11 +61,12 @@ public sealed record LinkReport(string Gateway, IReadOnlyList<(OsdId Osd, LinkCo
             links[i] = (new OsdId(reader.ReadInt32()), (LinkCondition)reader.ReadByte());
         }
 
+        bool isOfClusterNetwork = reader.ReadBoolean();
         reader.ExpectEnd();
         return
             (gateway.Length == 0 || GatewayRecord.IsName(gateway))
             && links.All(link => link.Condition is LinkCondition.Lossy or LinkCondition.Blocked or LinkCondition.Silent)
-            ? new LinkReport(gateway, links)
+            ? new LinkReport(gateway, links) { IsOfClusterNetwork = isOfClusterNetwork }
             : throw new MalformedDataException("a report of links has a bad name or an unknown condition");
     }
 }

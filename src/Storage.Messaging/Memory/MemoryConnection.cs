@@ -13,6 +13,7 @@ internal sealed class MemoryConnection : IConnection
     private readonly MemoryNetwork _network;
     private readonly MemoryTransport _transport;
     private readonly bool _dialled;
+    private readonly string _host;
     private readonly Queue<Packet> _outgoing = new(); // sent and not yet at the other end, oldest first
     private readonly Queue<Packet> _arrived = new(); // held back while paused
     private IConnectionHandler? _handler;
@@ -27,6 +28,7 @@ internal sealed class MemoryConnection : IConnection
 
     public MemoryConnection(
         MemoryTransport transport,
+        string host,
         NodeAddress remote,
         IConnectionHandler? handler,
         bool dialled = true
@@ -34,6 +36,7 @@ internal sealed class MemoryConnection : IConnection
     {
         _transport = transport;
         _network = transport.Network;
+        _host = host;
         RemoteAddress = remote;
         _handler = handler;
         _dialled = dialled;
@@ -130,7 +133,7 @@ internal sealed class MemoryConnection : IConnection
 
     public bool Joins(string from, string to)
     {
-        string here = _transport.Host;
+        string here = _host;
         string there = RemoteAddress.Host;
         return (here == from && there == to) || (here == to && there == from);
     }
@@ -200,8 +203,8 @@ internal sealed class MemoryConnection : IConnection
     }
 
     private bool IsCutOff =>
-        _network.IsBlocked(_transport.Host, RemoteAddress.Host)
-        || _network.IsBlocked(RemoteAddress.Host, _transport.Host)
+        _network.IsBlocked(_host, RemoteAddress.Host)
+        || _network.IsBlocked(RemoteAddress.Host, _host)
         || _peer is { _transport.MachineIsDead: true };
 
     private CloseReason? _toTell;
@@ -226,8 +229,8 @@ internal sealed class MemoryConnection : IConnection
 
         MemoryListener? listener = _network.Find(RemoteAddress);
         bool silent =
-            _network.IsBlocked(_transport.Host, RemoteAddress.Host)
-            || _network.IsBlocked(RemoteAddress.Host, _transport.Host)
+            _network.IsBlocked(_host, RemoteAddress.Host)
+            || _network.IsBlocked(RemoteAddress.Host, _host)
             || listener is { Transport.MachineIsDead: true };
         if (silent)
         {
@@ -257,7 +260,13 @@ internal sealed class MemoryConnection : IConnection
             return;
         }
 
-        var accepted = new MemoryConnection(listener.Transport, _transport.NextLocalAddress(), null, dialled: false)
+        var accepted = new MemoryConnection(
+            listener.Transport,
+            RemoteAddress.Host,
+            _transport.NextLocalAddress(_host),
+            null,
+            dialled: false
+        )
         {
             _peer = this,
             _state = State.Open,
@@ -319,8 +328,8 @@ internal sealed class MemoryConnection : IConnection
         TimeSpan arrival =
             _network.Loop.Now
             + _network.DrawLatency()
-            + _network.SlownessOf(_transport.Host, RemoteAddress.Host)
-            + _network.DrawStall(_transport.Host, RemoteAddress.Host, packet.Length);
+            + _network.SlownessOf(_host, RemoteAddress.Host)
+            + _network.DrawStall(_host, RemoteAddress.Host, packet.Length);
         _lastArrival = arrival > _lastArrival ? arrival : _lastArrival;
         packet.Arrival = _lastArrival;
         _network.Loop.Schedule(_lastArrival - _network.Loop.Now, static c => ((MemoryConnection)c!).DeliverDue(), this);
@@ -330,14 +339,14 @@ internal sealed class MemoryConnection : IConnection
     private void DeliverDue()
     {
         MemoryConnection? peer = _peer;
-        if (peer is null || _network.IsBlocked(_transport.Host, RemoteAddress.Host))
+        if (peer is null || _network.IsBlocked(_host, RemoteAddress.Host))
         {
             return;
         }
 
         while (_outgoing.TryPeek(out Packet? packet) && packet.Arrival is { } arrival && arrival <= _network.Loop.Now)
         {
-            if (_network.Blocks(_transport.Host, RemoteAddress.Host, packet.Length))
+            if (_network.Blocks(_host, RemoteAddress.Host, packet.Length))
             {
                 OnBlocked();
                 break;
@@ -414,7 +423,7 @@ internal sealed class MemoryConnection : IConnection
     /// <summary>The other end is gone; its reset comes behind what it had sent, if it gets through at all.</summary>
     private void BreakAfterArrivals(TimeSpan latency)
     {
-        if (_network.IsBlocked(RemoteAddress.Host, _transport.Host))
+        if (_network.IsBlocked(RemoteAddress.Host, _host))
         {
             ArmBreak();
             return;
@@ -422,7 +431,7 @@ internal sealed class MemoryConnection : IConnection
 
         After(latency + TimeSpan.FromTicks(Math.Max(0, (LastPeerArrival - _network.Loop.Now).Ticks)), static c =>
         {
-            if (c._network.IsBlocked(c.RemoteAddress.Host, c._transport.Host))
+            if (c._network.IsBlocked(c.RemoteAddress.Host, c._host))
             {
                 c.ArmBreak();
             }

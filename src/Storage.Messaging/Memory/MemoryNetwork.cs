@@ -50,6 +50,7 @@ public sealed class MemoryNetwork
     private readonly List<MemoryConnection> _connections = []; // one end of each; in the order they were made
     private readonly Dictionary<(string From, string To), LinkDefect?> _defects = [];
     private readonly Random _random;
+    private readonly Dictionary<string, string> _secondHosts = [];
     private int _nextPort = 32768;
 
     /// <summary>Creates a network without nodes.</summary>
@@ -82,6 +83,16 @@ public sealed class MemoryNetwork
     /// <returns>Its transport. A process that starts again gets a new one.</returns>
     public MemoryTransport CreateTransport(string host, PeerIdentity self, Guid fsid = default) =>
         new(this, host, self, fsid);
+
+    /// <summary>Connects a machine to a second network, whose ways are blocked and impaired by their own names.
+    /// </summary>
+    /// <param name="host">Machine.</param>
+    /// <param name="second">Its name in the second network.</param>
+    public void AddSecondPort(string host, string second) => _secondHosts[host] = second;
+
+    /// <summary>The name from which a machine reaches another name.</summary>
+    internal string SourceOf(string host, string target) =>
+        _secondHosts.ContainsValue(target) ? _secondHosts.GetValueOrDefault(host, host) : host;
 
     /// <summary>Blocks the way from one machine to another; nothing arrives, nobody is told until
     /// <see cref="MemoryNetworkOptions.BreakAfter"/>.</summary>
@@ -355,7 +366,7 @@ public sealed class MemoryTransport : ITransport
     /// <inheritdoc/>
     public IConnection Connect(NodeAddress address, IConnectionHandler handler)
     {
-        var connection = new MemoryConnection(this, address, handler);
+        var connection = new MemoryConnection(this, Network.SourceOf(Host, address.Host), address, handler);
         if (!IsDead)
         {
             Network.Add(connection);
@@ -368,7 +379,7 @@ public sealed class MemoryTransport : ITransport
     /// <inheritdoc/>
     public IListener Listen(NodeAddress address, Func<IConnection, IConnectionHandler?> accept)
     {
-        if (!string.Equals(address.Host, Host, StringComparison.Ordinal))
+        if (address.Host != Network.SourceOf(Host, address.Host))
         {
             throw new IOException($"cannot listen on {address}: this machine is {Host}");
         }
@@ -376,7 +387,7 @@ public sealed class MemoryTransport : ITransport
         return Network.Listen(this, address, accept);
     }
 
-    internal NodeAddress NextLocalAddress() => new(Host, _nextPort++);
+    internal NodeAddress NextLocalAddress(string host) => new(host, _nextPort++);
 }
 
 /// <summary>A listening process.</summary>

@@ -114,6 +114,7 @@ internal sealed partial class AdminQueries
                 RecoveryObjects = (ulong)(report?.RecoveryObjects ?? 0),
                 SlowOperations = (uint)(osd.IsUp ? report?.SlowOperations ?? 0 : 0),
                 Device = report?.Device ?? "",
+                Encrypted = map.Configuration.ContainsKey(DiskEncryption.KeyOf(osd.Id)),
                 SharedDevice = Disks.SharedDevice.Of(map, osd.Id) is { } shared
                     ? new SharedDeviceInfo
                     {

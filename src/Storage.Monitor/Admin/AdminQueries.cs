@@ -93,6 +93,10 @@ internal sealed partial class AdminQueries(
         reply.Quorum.Monitors.Add(view.Monitors);
         reply.Quorum.InQuorum.Add(view.InQuorum);
         reply.Flags.Add(FlagNames.Of(map.Flags));
+        reply.Maintenance.Add(
+            from entry in HostMaintenance.HostsOf(map)
+            select new HostInMaintenance { Name = entry.Host, SinceUnixMs = entry.SinceUnixMilliseconds }
+        );
         foreach (Monitor.Status.ProgressItem item in leader.Progress.Items(clock()))
         {
             var progress = new Rpc.Admin.ProgressItem
@@ -384,6 +388,8 @@ internal sealed partial class AdminQueries(
                     && !Disks.SharedDevice.IsKey(entry.Key)
                     && !TierWishes.IsKey(entry.Key)
                     && !SickMark.IsKey(entry.Key)
+                    && !HostMaintenance.IsKey(entry.Key)
+                    && !DiskEncryption.IsKey(entry.Key)
                     && !HealthMutes.IsScopeKey(entry.Key)
                     && !entry.Key.StartsWith(RetiredNames.Keys, StringComparison.Ordinal)
                     && !entry.Key.StartsWith(VolumeTenants.Section, StringComparison.Ordinal)

@@ -23,6 +23,7 @@ internal static class MapVerbs
         new OsdRosterVerbs(leader, clock).AddTo(verbs);
         new TrustVerb(leader).AddTo(verbs);
         new FlagVerbs(leader).AddTo(verbs);
+        new Maintenance.MaintenanceVerbs(leader, quorum, clock).AddTo(verbs);
         new CrushVerbs(leader).AddTo(verbs);
         new BalanceVerb(leader, clock).AddTo(verbs);
         new PoolVerbs(leader).AddTo(verbs);

@@ -38,7 +38,7 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
             ? s_unrecorded.Contains(method)
                 ? null
                 : Describe(origin, method, request)
-            : method == "AuthorityGet"
+            : method is "AuthorityGet" or "DiskKeyGet"
                 ? Describe(origin, method, request)
                 : null;
 

@@ -78,6 +78,9 @@ public sealed class FailureDomains
         }
     }
 
+    /// <summary>The name of the host above a device; null if there is none.</summary>
+    public string? HostOf(OsdId osd) => LocationOf(osd).FirstOrDefault(step => step.Type == "host").Name;
+
     /// <summary>A device's weight in its bucket, 16.16 fixed point; 0 if no bucket holds it.</summary>
     /// <param name="osd">The device.</param>
     /// <returns>The weight.</returns>

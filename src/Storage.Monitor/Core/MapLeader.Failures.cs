@@ -353,6 +353,7 @@ public sealed partial class MapLeader
                 && osd.IsIn
                 && map.Stretch?.LeavesOut(osd.Id) != true
                 && !IsBooting(osd, _lastTick)
+                && !IsInMaintenance(map.Configuration.GetValueOrDefault, osd.Id)
                 && _state.DownSince(osd.Id) is { } since
                 && ClockMilliseconds - since >= Policy.DownOutInterval.TotalMilliseconds
             )
@@ -364,9 +365,16 @@ public sealed partial class MapLeader
         }
     }
 
+    private bool IsInMaintenance(Func<string, string?> settings, OsdId osd) =>
+        Domains.HostOf(osd) is { } host && settings(HostMaintenance.KeyOf(host)) is not null;
+
     internal Verdict DraftOut(MapDraft draft, OsdId id, double seconds)
     {
-        if (draft.FindOsd(id) is not { IsUp: false, IsIn: true } osd || (draft.Flags & ClusterFlags.NoOut) != 0)
+        if (
+            draft.FindOsd(id) is not { IsUp: false, IsIn: true } osd
+            || (draft.Flags & ClusterFlags.NoOut) != 0
+            || IsInMaintenance(draft.GetConfiguration, id)
+        )
         {
             return Verdict.NoChange;
         }

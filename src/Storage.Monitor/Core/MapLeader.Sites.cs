@@ -17,9 +17,12 @@ public sealed partial class MapLeader
     /// <summary>What the monitors' own connections show; null unless the cluster is stretched.</summary>
     internal SiteView? Sites { get; set; }
 
+    /// <summary>Until this time of the leader's clock, OSDs go down because the whole cluster does.</summary>
+    internal TimeSpan ShutsDownUntil { get; set; }
+
     internal void JudgeSites(ClusterMap map, TimeSpan now)
     {
-        if (map.Stretch is not { } stretch || Sites is not var (home, link))
+        if (map.Stretch is not { } stretch || Sites is not var (home, link) || now < ShutsDownUntil)
         {
             return;
         }

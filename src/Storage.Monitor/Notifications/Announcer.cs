@@ -131,6 +131,10 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
     private static DataState HarmOf(HealthCause cause) =>
         DataStates.Parse(cause.Harm) is >= DataState.Damaged and var harm ? harm : DataState.Healthy;
 
+    private static bool IsExpected(HealthCause cause) =>
+        s_expected.Any(code => code.Name == cause.Id)
+        || cause.Id.StartsWith(Maintenance.MaintenanceHealth.CausePrefix, StringComparison.Ordinal);
+
     private static bool HasSpread(HealthCause cause, HealthCause told) =>
         cause.Daemons.Except(told.Daemons).Any() || cause.Things.Except(told.Things).Any();
 
@@ -144,7 +148,7 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
         from cause in causes
         where !cause.Muted && !open.Any(notice => notice.Cause.Id == cause.Id)
         let lasted = Lasted("begun " + cause.Id, now)
-        let wait = s_expected.Any(code => code.Name == cause.Id) && HarmOf(cause) == DataState.Healthy ? s_patience
+        let wait = IsExpected(cause) && HarmOf(cause) == DataState.Healthy ? s_patience
         : open.Any(notice => Covers(notice.Cause, cause)) ? s_stragglers
         : s_settling
         where lasted >= wait

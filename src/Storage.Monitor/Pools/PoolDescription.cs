@@ -16,6 +16,7 @@ internal sealed class PoolDescription
     private readonly string _domain = "host";
     private readonly int _perDomain;
     private readonly bool _sharesDevices;
+    private readonly int _domains;
 
     // Members of a PG that may be lost without losing data, and that may be down while writes go on.
     private readonly int _mayLose;
@@ -42,6 +43,14 @@ internal sealed class PoolDescription
         {
             _domain = crush.Types.GetValueOrDefault(shape.DomainType, "failure domain");
             _perDomain = shape.PerDomain;
+            _domains = PoolRules
+                .CountOsds(
+                    crush,
+                    map.Osds.Where(osd => osd.IsIn),
+                    _domain,
+                    PoolRules.ClassOf(crush, pool) is [_, ..] only ? only : null
+                )
+                .Length;
         }
         else
         {
@@ -112,7 +121,7 @@ internal sealed class PoolDescription
         else if (_perDomain > _mayLack && _mayLack > 0)
         {
             yield return $"Writes wait while a {_domain} is down, also for a reboot. To avoid that, have "
-                + $"{(_pool.Size + _mayLack - 1) / _mayLack} {_domain}s and run {Respread}.";
+                + $"{(_pool.Size + _mayLack - 1) / _mayLack} {_domain}s and run {Respread}{NameOtherRedundancy()}.";
         }
 
         if (_sharesDevices)
@@ -126,6 +135,19 @@ internal sealed class PoolDescription
                 + $"{(_mayLose == 1 ? "is" : "are")} down has no redundancy: one more failure loses it.";
         }
     }
+
+    // A code with two parity shards, and one shard in each domain, keeps a spare one while a domain is down.
+    private string NameOtherRedundancy() =>
+        _domains switch
+        {
+            < 3 => "",
+            3 => ", or choose 3 copies",
+            _ => string.Create(
+                CultureInfo.InvariantCulture,
+                $", or choose {Math.Min(_domains - 2, 8)}+2, which takes "
+                    + $"{1 + (2.0 / Math.Min(_domains - 2, 8)):0.##} bytes of disk for a byte"
+            ),
+        };
 
     private string Failures(int members) =>
         $"any {HealthReport.Plural(members, "OSD")}"

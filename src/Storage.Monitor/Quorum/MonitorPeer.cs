@@ -16,6 +16,7 @@ internal sealed class MonitorPeer : IConnectionHandler
     private readonly Random _random;
     private readonly TimeSpan _longestPause;
     private readonly SnapshotParts.Sender _parts;
+    private readonly NodeAddress _told;
     private IConnection? _connection;
     private ILoopTimer? _redial;
     private TimeSpan _pause;
@@ -37,10 +38,15 @@ internal sealed class MonitorPeer : IConnectionHandler
         _random = random;
         _parts = new SnapshotParts.Sender(options.SnapshotPartBytes);
         _longestPause = options.ReconnectPause;
+        _told = options.ToldAddresses.GetValueOrDefault(info.Id, info.Address);
         _pause = _longestPause / 20;
     }
 
     public MonitorInfo Info { get; }
+
+    /// <summary>The address that was dialled last: the map's, or the one that this machine was told. They take turns
+    /// until one answers.</summary>
+    public NodeAddress Dialled { get; private set; }
 
     public bool IsOpen { get; private set; }
 
@@ -50,7 +56,13 @@ internal sealed class MonitorPeer : IConnectionHandler
     /// <summary>The newest formats that the other one reads; 0 while it is not connected.</summary>
     public byte Level => IsOpen ? _connection!.Peer.Level : (byte)0;
 
-    public void Start() => Dial();
+    /// <summary>Begins to dial.</summary>
+    /// <param name="prefersMap">The map's address is news, and so is tried first.</param>
+    public void Start(bool prefersMap)
+    {
+        Dialled = prefersMap ? Info.Address : _told;
+        Dial();
+    }
 
     public void Stop()
     {
@@ -116,7 +128,7 @@ internal sealed class MonitorPeer : IConnectionHandler
     {
         _connection = null;
         _parts.Stop();
-        IsRefused = reason == CloseReason.Refused;
+        IsRefused = reason == CloseReason.Refused && Dialled == Info.Address;
         bool wasOpen = IsOpen;
         IsOpen = false;
         if (_stopped)
@@ -128,9 +140,14 @@ internal sealed class MonitorPeer : IConnectionHandler
         {
             _listener.OnPeerClosed(this);
         }
-        else if (reason == CloseReason.Refused)
+        else if (IsRefused)
         {
             _listener.OnPeerRefused(this);
+        }
+
+        if (!wasOpen)
+        {
+            Dialled = Dialled == _told ? Info.Address : _told;
         }
 
         // A reset may mean that the process died: then the next attempt is refused, which proves it.
@@ -143,7 +160,7 @@ internal sealed class MonitorPeer : IConnectionHandler
     {
         if (!_stopped)
         {
-            _connection = _transport.Connect(Info.Address, this);
+            _connection = _transport.Connect(Dialled, this);
         }
     }
 }

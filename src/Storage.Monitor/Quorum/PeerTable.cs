@@ -16,6 +16,12 @@ internal sealed class PeerTable(MonitorContext context, MonitorRoster roster, Ra
 
     public MonitorPeer? Find(ulong id) => _peers.GetValueOrDefault(id);
 
+    /// <summary>The address at which a monitor, which may be this one, answers now; null if it does not.</summary>
+    public NodeAddress? FindReached(MonitorInfo monitor) =>
+        monitor.Id == context.Id ? context.Options.ToldAddresses.GetValueOrDefault(monitor.Id, monitor.Address)
+        : Find(monitor.Id) is { IsOpen: true } peer ? peer.Dialled
+        : null;
+
     /// <summary>Dials all other monitors, and tells a listener what happens on these connections.</summary>
     public void Start(IPeerListener listener)
     {
@@ -36,7 +42,7 @@ internal sealed class PeerTable(MonitorContext context, MonitorRoster roster, Ra
                 known?.Stop();
                 var peer = new MonitorPeer(_listener!, info, context.Loop, context.Transport, random, context.Options);
                 _peers[info.Id] = peer;
-                peer.Start();
+                peer.Start(prefersMap: known is not null);
             }
         }
 

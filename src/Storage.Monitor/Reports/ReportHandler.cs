@@ -17,6 +17,7 @@ internal sealed class ReportHandler(
     ExposedDaemons exposed,
     HistoryGuard history,
     BadLinks links,
+    ClusterNetworkHealth clusterNetwork,
     MonitorRoster roster
 )
 {
@@ -94,6 +95,9 @@ internal sealed class ReportHandler(
                     LinkReport.Decode(body),
                     context.Loop.Now
                 );
+                break;
+            case MessageType.LinkReport when LinkReport.Decode(body) is { IsOfClusterNetwork: true } second:
+                clusterNetwork.Note(sender, second, context.Loop.Now);
                 break;
             case MessageType.LinkReport:
                 links.Note(sender.ToString(), sender, LinkReport.Decode(body), context.Loop.Now);

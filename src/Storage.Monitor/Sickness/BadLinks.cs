@@ -196,10 +196,7 @@ internal sealed class BadLinks(MapLeader leader)
         }
     }
 
-    private string NameOf(OsdId osd) =>
-        leader.Domains.LocationOf(osd).FirstOrDefault(step => step.Type == "host").Name is { } host
-            ? $"{osd} on {host}"
-            : osd.ToString();
+    private string NameOf(OsdId osd) => leader.Domains.HostOf(osd) is { } host ? $"{osd} on {host}" : osd.ToString();
 
     private sealed record Link(
         string Reporter,

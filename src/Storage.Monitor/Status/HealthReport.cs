@@ -57,10 +57,13 @@ public static class HealthReport
             osd =>
                 OsdDiskHealth.IsAside(osd, statistics)
                     ? $": its database has no room, see {HealthCodes.OsdDatabaseFull}"
-                    : Sickness.SickDiskHealth.ExplainDown(osd, statistics) ?? GraceOf(osd, state, quorum, policy),
+                : domains.Value.HostOf(osd.Id) is { } host && map.Configuration.ContainsKey(HostMaintenance.KeyOf(host))
+                    ? ": in maintenance"
+                : Sickness.SickDiskHealth.ExplainDown(osd, statistics) ?? GraceOf(osd, state, quorum, policy),
             osd => PlaceOf(osd, domains.Value, statistics)
         );
         Disks.SharedDeviceHealth.Judge(findings, map);
+        new Disks.DiskKeyRing(state.Records).Judge(findings, map);
         Gateways.GatewayHealth.Judge(findings, map);
         SecurityHealth.Judge(findings, map, quorum);
         UpgradeProgress.Judge(findings, UpgradeProgress.Of(map, statistics, quorum));
@@ -70,10 +73,11 @@ public static class HealthReport
         quorum.Deliveries.Judge(findings);
         Sites.SiteHealth.Judge(findings, map);
         JudgeFlags(findings, map);
+        Maintenance.MaintenanceHealth.Judge(findings, map, quorum.UnixMilliseconds);
         OsdId[] full = statistics.FindFull(map, policy.FullRatio);
         JudgeSpace(findings, map, statistics, policy, full);
         statistics.Healing.Judge(findings);
-        OsdDiskHealth.Judge(findings, map, statistics, osd => HostOf(osd, domains.Value));
+        OsdDiskHealth.Judge(findings, map, statistics, osd => domains.Value.HostOf(osd));
         JudgeReadErrors(findings, map, statistics);
         Disks.LostWritesHealth.Judge(findings, map, statistics);
         JudgeSlowOperations(findings, map, statistics);
@@ -155,16 +159,13 @@ public static class HealthReport
         );
     }
 
-    private static string? HostOf(OsdId osd, FailureDomains domains) =>
-        domains.LocationOf(osd).FirstOrDefault(step => step.Type == "host").Name;
-
     private static bool AreOnlyDatabasesFull(ClusterStatistics statistics, OsdId[] full) =>
         full.All(osd => statistics.Of(osd) is { LacksMetadataRoom: true, Database: not null });
 
     // The device is known only if the OSD has reported to this leader.
     private static string PlaceOf(OsdInfo osd, FailureDomains domains, ClusterStatistics statistics)
     {
-        string? host = HostOf(osd.Id, domains);
+        string? host = domains.HostOf(osd.Id);
         string?[] facts =
         [
             host is null ? null : $"host {host}",

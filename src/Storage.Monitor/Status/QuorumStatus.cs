@@ -16,6 +16,7 @@ internal sealed class QuorumStatus(
     BulletinExchange bulletins,
     HistoryGuard history,
     Sickness.BadLinks links,
+    Sickness.ClusterNetworkHealth clusterNetwork,
     QuorumLinks quorumLinks
 )
 {
@@ -43,6 +44,7 @@ internal sealed class QuorumStatus(
         MonitorHealth.Judge(findings, roster, bulletins);
         history.AddFindings(findings);
         links.AddFindings(findings, quorumLinks.Describe());
+        clusterNetwork.AddFindings(findings, context.Loop.Now);
         return new QuorumView(
             [.. roster.Monitors.Select(monitor => monitor.Name)],
             [

@@ -17,7 +17,10 @@ public static class NodeSurvey
     {
         StatusReply status = await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
         ConnectedDaemons all = await ConnectedDaemons.AskAsync(cluster, onlyTls: false, cancellation);
-        return (List(all.Monitors, all.Osds, status.Gateways?.Daemons ?? [], all.Sessions), all.Silent);
+        return (
+            List(all.Monitors, all.Osds, status.Gateways?.Daemons ?? [], all.Sessions, status.Maintenance),
+            all.Silent
+        );
     }
 
     /// <summary>Lists the nodes in the order of their names.</summary>
@@ -25,11 +28,13 @@ public static class NodeSurvey
     /// <param name="osds">All OSDs. An OSD's node is its host in the CRUSH map.</param>
     /// <param name="gateways">All gateways.</param>
     /// <param name="sessions">Tell the builds of monitors and OSDs, and the machines of monitors; may lack any.</param>
+    /// <param name="maintenance">The hosts in maintenance; null for none.</param>
     public static ListedNode[] List(
         IEnumerable<MonitorInfo> monitors,
         IEnumerable<OsdInfo> osds,
         IEnumerable<GatewayInfo> gateways,
-        IEnumerable<SessionInfo> sessions
+        IEnumerable<SessionInfo> sessions,
+        IEnumerable<HostInMaintenance>? maintenance = null
     )
     {
         Dictionary<string, SessionInfo> told = sessions
@@ -63,6 +68,12 @@ public static class NodeSurvey
                 ? monitor.Name
                 : NodeOf(told.GetValueOrDefault(name)?.Host ?? monitor.Name, monitor.Address);
             Enter(host, name, monitor.Address, monitor.State != MonitorState.Down, null);
+        }
+
+        foreach (HostInMaintenance host in maintenance ?? [])
+        {
+            nodes.TryAdd(host.Name, new ListedNode { Name = host.Name });
+            nodes[host.Name].MaintenanceSinceUnixMs = host.SinceUnixMs;
         }
 
         return [.. nodes.Values];

@@ -48,6 +48,27 @@ public static class Polling
         }
     }
 
+    /// <summary>Repeats a change while the monitors refuse it for now: they learn only from the next reports that PGs
+    /// do without an OSD that has just stopped.</summary>
+    internal static Task WhenAllowedAsync<T>(Func<AsyncUnaryCall<T>> change, CancellationToken cancellation) =>
+        UntilAsync(
+            async () =>
+            {
+                try
+                {
+                    await change();
+                    return null;
+                }
+                catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
+                {
+                    return e.Status.Detail;
+                }
+            },
+            TimeSpan.FromSeconds(30),
+            null,
+            cancellation
+        );
+
     private static async Task<string?> AskAsync(Func<Task<string?>> hindrance)
     {
         try

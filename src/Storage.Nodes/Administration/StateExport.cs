@@ -10,8 +10,9 @@ using Storage.Wire;
 namespace Storage.Nodes.Administration;
 
 /// <summary>
-/// The cluster's own state in a file: magic (8 bytes), version u8, salt (16 bytes), tag (16 bytes), then map and
-/// authority under AES-256-GCM. Argon2id (3 passes, 64 MiB, 4 lanes) makes key and nonce of passphrase and salt.
+/// The cluster's own state in a file: magic (8 bytes), version u8, salt (16 bytes), tag (16 bytes), then map,
+/// authority and disk keys under AES-256-GCM. Argon2id (3 passes, 64 MiB, 4 lanes) makes key and nonce of passphrase
+/// and salt. Only an export with disk keys has version 2, which older releases refuse.
 /// </summary>
 /// <param name="Map">With pools, CRUSH map, settings, identities and their rights.</param>
 /// <param name="Authorities">None, one, or two while the authority is being replaced.</param>
@@ -20,10 +21,14 @@ public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
     /// <summary>The most bytes that a file with an export may have.</summary>
     public const int Longest = 64 << 20;
 
-    private const byte FormatVersion = 1;
+    private const byte FormatVersion = 2;
+    private const byte WithoutDiskKeys = 1;
     private const int SaltAt = 9;
     private const int TagAt = SaltAt + 16;
     private const int ContentAt = TagAt + 16;
+
+    /// <summary>The keys of encrypted disks; see <see cref="DiskEncryption"/>.</summary>
+    public byte[][] DiskKeys { get; init; } = [];
 
     private static ReadOnlySpan<byte> Magic => "STORSTAT"u8;
 
@@ -54,6 +59,9 @@ public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
     public static async Task<StateExport> ReadAsync(AdminClient admin, CancellationToken cancellation)
     {
         ClusterMap map = await ReadMapAsync(admin, cancellation);
+        DiskKeys keys = map is { Level: >= FormatLevel.EncryptedDisks, Security.IsEnforced: true }
+            ? await admin.DiskKeyGetAsync(new DiskKeyGetRequest(), cancellationToken: cancellation)
+            : new DiskKeys();
         return new StateExport(
             map,
             map.Security.Mode == NetworkMode.Plain
@@ -61,7 +69,35 @@ public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
                 : Authority.AllFromPem(
                     (await admin.AuthorityGetAsync(new AuthorityGetRequest(), cancellationToken: cancellation)).Pem
                 )
-        );
+        )
+        {
+            DiskKeys = [.. keys.Keys.Select(key => key.ToByteArray())],
+        };
+    }
+
+    /// <summary>Reads the same from the folders of a node whose monitor is stopped.</summary>
+    /// <exception cref="OperatorException">The node has no such monitor.</exception>
+    public static StateExport ReadStoppedMonitor(Hosting.Configuration.ClusterFile cluster)
+    {
+        Processes.DaemonProcess monitor = cluster
+            .Daemons.Where(daemon => daemon.Role == "mon")
+            .Select(daemon => new Processes.DaemonProcess(cluster, daemon))
+            .FirstOrDefault(process => process.Pid is null && Monitor.MonitorStore.IsFormatted(process.Folder))
+            ?? throw new OperatorException(
+                "this node has no monitor that is stopped; 'storage daemon stop mon.NAME' stops one."
+            );
+        (ClusterMap map, byte[][] keys) = Monitor.MonitorStore.ReadState(monitor.Folder);
+        return new StateExport(map, [.. new IdentityFolder(cluster.Folder).ReadAuthorities()]) { DiskKeys = keys };
+    }
+
+    /// <summary>Tells the monitors that an export holds the disk keys. They take those that they lack.</summary>
+    public async Task ConfirmDiskKeysAsync(AdminClient admin, CancellationToken cancellation)
+    {
+        if (DiskKeys.Length > 0)
+        {
+            var keys = new DiskKeys { Keys = { DiskKeys.Select(key => Google.Protobuf.ByteString.CopyFrom(key)) } };
+            await admin.DiskKeyConfirmAsync(keys, cancellationToken: cancellation);
+        }
     }
 
     /// <exception cref="OperatorException">It is no export, or damaged, or the passphrase is wrong.</exception>
@@ -72,7 +108,7 @@ public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
             throw new OperatorException("this is no file of 'storage cluster export'.");
         }
 
-        new WireReader(file[Magic.Length..]).ReadVersion(FormatVersion, "the export");
+        byte version = new WireReader(file[Magic.Length..]).ReadVersion(FormatVersion, "the export");
         var content = new byte[file.Length - ContentAt];
         using AesGcm cipher = CipherOf(passphrase, file, out byte[] nonce);
         try
@@ -91,7 +127,11 @@ public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
         return new StateExport(
             ClusterMap.Decode(reader.ReadBytes()),
             reader.ReadString() is { Length: > 0 } pem ? Authority.AllFromPem(pem) : []
-        );
+        )
+        {
+            DiskKeys =
+                version > WithoutDiskKeys ? [.. reader.ReadBytes().ToArray().Chunk(DiskEncryption.KeyBytes)] : [],
+        };
     }
 
     /// <summary>The bytes of the export's file, encrypted with AES-GCM under a passphrase and a new salt.</summary>
@@ -100,10 +140,15 @@ public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
         var content = new WireWriter();
         content.WriteBytes(Map.Encode());
         content.WriteString(Authority.ToPem(Authorities));
+        if (DiskKeys.Length > 0)
+        {
+            content.WriteBytes([.. DiskKeys.SelectMany(key => key)]);
+        }
+
         byte[] file =
         [
             .. Magic,
-            FormatVersion,
+            DiskKeys.Length > 0 ? FormatVersion : WithoutDiskKeys,
             .. RandomNumberGenerator.GetBytes(TagAt - SaltAt),
             .. new byte[ContentAt - TagAt + content.Length],
         ];

@@ -98,18 +98,20 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
             databaseBytes ?? parts.Database?.Partition!.Bytes
         );
         Guid cluster = node.Cluster.Fsid;
-        Partition database = Partition.Of(
-            cluster,
-            _store,
-            PartRole.Database,
-            layout.DatabaseBytes,
-            Partition.Unfinished
-        );
+        Partition database = Partition
+            .Of(cluster, _store, PartRole.Database, layout.DatabaseBytes, Partition.Unfinished)
+            .WithEncryption(parts.AreEncrypted);
 
         // A journal that leaves the data partition keeps its size, and gets a label before it.
         long journal = parts.Journal?.Partition!.Bytes
-            ?? ((OsdFolder.JournalBytesOf(data.Disk.Bytes) / PartitionTable.Grain) + 2) * PartitionTable.Grain;
-        return target.With(database, Partition.Of(cluster, _store, PartRole.Journal, journal, Partition.Unfinished));
+            ?? ((OsdFolder.JournalBytesOf(data.Disk.Bytes) / PartitionTable.Grain) + 2) * PartitionTable.Grain
+                + (parts.AreEncrypted ? CryptDevices.HeaderBytes : 0);
+        return target.With(
+            database,
+            Partition
+                .Of(cluster, _store, PartRole.Journal, journal, Partition.Unfinished)
+                .WithEncryption(parts.AreEncrypted)
+        );
     }
 
     private async Task StopAsync(DaemonProcess process, bool confirmed)
@@ -138,13 +140,19 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
         DatabaseVolume.Unmount(CopyFolder);
         target.Write(table);
         node.Report($"copying the database of osd.{osd.Id} to {target.Disk.Path}");
+        Func<IReadOnlyList<byte[]>> passphrases = OsdKeys.Of(_folder, _store);
         foreach (Partition copy in table.Partitions.Where(one => one.Store == _store))
         {
-            string number = PartitionDevices.Open(target.Disk, copy);
+            if (copy.IsEncrypted)
+            {
+                CryptDevices.Format(target.Disk, copy, passphrases()[0]);
+            }
+
+            string number = CryptDevices.OpenContent(target.Disk, copy, passphrases);
             string device = PartitionDevices.MakeFile(OsdDisk.DeviceOf(_store, copy.Role!.Value) + ".new", number);
             if (copy.Role == PartRole.Database)
             {
-                CopyDatabase(isInFolder ? _folder : DatabaseVolume.FolderOf(_store), device, number, copy.Bytes);
+                CopyDatabase(isInFolder ? _folder : DatabaseVolume.FolderOf(_store), device, number, copy.ContentBytes);
             }
             else if (old.Journal is null)
             {
@@ -162,7 +170,7 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
                     "oflag=direct",
                     "conv=fsync"
                 );
-                SystemTool.Run("cmp", "--bytes=" + Text(copy.Bytes), journal, device);
+                SystemTool.Run("cmp", "--bytes=" + Text(copy.ContentBytes), journal, device);
             }
         }
 

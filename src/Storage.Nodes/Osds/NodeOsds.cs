@@ -23,8 +23,6 @@ public sealed class NodeOsds(
     /// <summary>How long a wait for data to move may see no progress.</summary>
     internal static readonly TimeSpan Standstill = TimeSpan.FromMinutes(30);
 
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(30);
-
     internal ClusterFile Cluster => cluster;
 
     internal AdminClient Admin => admin;
@@ -118,6 +116,18 @@ public sealed class NodeOsds(
         }
     }
 
+    /// <summary>Has the monitors make the key for encrypted disks, unless they have one.</summary>
+    internal async Task RequireDiskKeyAsync()
+    {
+        if (await admin.DiskKeyCreateAsync(new(), cancellationToken: cancellation) is { Changed: true })
+        {
+            report(
+                "the monitors have made the key for encrypted disks. Run 'storage cluster export FILE' on a node with "
+                    + "a monitor: without that file, the disks are lost with the monitors"
+            );
+        }
+    }
+
     /// <summary>The configuration of an OSD on this node. It keeps its port if it has one.</summary>
     internal DaemonFile DaemonFileOf(int osd) =>
         new()
@@ -181,26 +191,8 @@ public sealed class NodeOsds(
         );
     }
 
-    /// <summary>Repeats a change while the monitors refuse it for now: they learn only from the next reports that PGs
-    /// do without an OSD that has just stopped.</summary>
-    internal Task WhenAllowedAsync<T>(Func<AsyncUnaryCall<T>> change) =>
-        Polling.UntilAsync(
-            async () =>
-            {
-                try
-                {
-                    await change();
-                    return null;
-                }
-                catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
-                {
-                    return e.Status.Detail;
-                }
-            },
-            s_patience,
-            null,
-            cancellation
-        );
+    /// <inheritdoc cref="Polling.WhenAllowedAsync"/>
+    internal Task WhenAllowedAsync<T>(Func<AsyncUnaryCall<T>> change) => Polling.WhenAllowedAsync(change, cancellation);
 
     /// <summary>Puts OSDs under this node's host in the CRUSH map.</summary>
     /// <param name="osds">Those of them that are there already stay.</param>

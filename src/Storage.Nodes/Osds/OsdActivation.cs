@@ -295,6 +295,7 @@ public sealed class OsdActivation(NodeOsds node)
             string made = node.Daemons.MakeFolder(name);
             OsdDisk.LinkDatabase(made, Guid.Parse(osd.Uuid));
             OsdDisk.Assign(made, Guid.Parse(osd.Uuid));
+            Hosting.Folders.OsdKeys.Mark(made, parts);
         }
 
         DaemonFile file = node.DaemonFileOf(osd.Id);

@@ -11,7 +11,14 @@ namespace Storage.Nodes.Osds;
 /// <param name="Wipe">What they hold may be lost.</param>
 /// <param name="Fast">The device for journals and databases; null for none.</param>
 /// <param name="DatabaseBytes">The size of each database; null for the rule.</param>
-public sealed record DiskOptions(bool Wipe, string? Fast, long? DatabaseBytes);
+public sealed record DiskOptions(bool Wipe, string? Fast, long? DatabaseBytes)
+{
+    /// <summary>New stores are encrypted. One that replaces an encrypted store is so in any case.</summary>
+    public bool Encrypt { get; init; }
+
+    /// <summary>It is no error if all disks have their OSDs already.</summary>
+    public bool MayExist { get; init; }
+}
 
 /// <summary><c>osd add</c>, for a caller that holds the node.</summary>
 public sealed class OsdAddition(NodeOsds node)
@@ -88,6 +95,11 @@ public sealed class OsdAddition(NodeOsds node)
 
         bool mayPartition = await node.MayPartitionAsync();
         List<string> due = await RehearseAsync(paths, wishes, split, mayPartition);
+        if (wishes.Encrypt && due.Count > 0)
+        {
+            await node.RequireDiskKeyAsync();
+        }
+
         foreach (string path in due)
         {
             OsdPlan plan = PlanOne(await node.AdmissionAsync(), path, wishes, split, mayPartition);
@@ -116,12 +128,13 @@ public sealed class OsdAddition(NodeOsds node)
     {
         TargetDisk target = admission.Admit(path, split > 1 ? DiskUse.Split : DiskUse.Whole, wishes.Wipe);
         return Plan(
-            target,
-            split > 1 ? DiskLayout.ShareOf(target.Disk.Bytes, split) : null,
-            wishes.Fast is null ? null : admission.Admit(wishes.Fast, DiskUse.Fast, wishes.Wipe),
-            wishes.DatabaseBytes,
-            mayPartition
-        );
+                target,
+                split > 1 ? DiskLayout.ShareOf(target.Disk.Bytes, split) : null,
+                wishes.Fast is null ? null : admission.Admit(wishes.Fast, DiskUse.Fast, wishes.Wipe),
+                wishes.DatabaseBytes,
+                mayPartition
+            )
+            .WithEncryption(wishes.Encrypt);
     }
 
     // Lays all OSDs out in memory, so that a fast device with room for only some of them gets none.
@@ -135,7 +148,7 @@ public sealed class OsdAddition(NodeOsds node)
 
         // A command that is repeated after an interruption passes over the disks that it has finished.
         string[] done = [.. paths.Where(path => admission.CountOwnOn(path) >= split)];
-        if (paths.Except(done).Any())
+        if (wishes.MayExist || paths.Except(done).Any())
         {
             Array.ForEach(done, path => node.Report($"{path} has its OSD already"));
             paths = [.. paths.Where(path => !done.Contains(path))];
@@ -187,6 +200,7 @@ public sealed class OsdAddition(NodeOsds node)
             CrushWeight = OsdFolder.WeightOf(plan.ShareBytes),
             DeviceClass = deviceClass ?? (plan.Target.Disk.IsRotational ? "hdd" : "ssd"),
             Location = { node.Location },
+            Encrypted = plan.IsEncrypted,
         };
         while (true)
         {

@@ -52,6 +52,9 @@ public sealed record TargetDisk(SurveyedDisk Found, PartitionTable? Kept)
 /// <param name="Fast">The device for its journal and database; null if they lie beside the data.</param>
 public sealed record OsdPlan(TargetDisk Target, long ShareBytes, DiskLayout? Layout, TargetDisk? Fast)
 {
+    /// <summary>Whether all its partitions are encrypted.</summary>
+    public bool IsEncrypted { get; init; }
+
     /// <summary>The tables of the data disk and the fast device with this OSD. Writes nothing.</summary>
     /// <exception cref="OperatorException">It does not fit.</exception>
     internal (PartitionTable? Data, PartitionTable? Fast) Tables(Guid cluster, Guid store)
@@ -62,13 +65,35 @@ public sealed record OsdPlan(TargetDisk Target, long ShareBytes, DiskLayout? Lay
         }
 
         // The data comes last, where it can grow with the disk.
-        Partition data = Partition.Of(cluster, store, PartRole.Data, Layout.DataBytes),
-            database = Partition.Of(cluster, store, PartRole.Database, Layout.DatabaseBytes);
+        Partition data = Part(PartRole.Data, Layout.DataBytes),
+            database = Part(PartRole.Database, Layout.DatabaseBytes);
         return Fast is null
             ? (Target.With(database, data), null)
-            : (
-                Target.With(data),
-                Fast.With(database, Partition.Of(cluster, store, PartRole.Journal, Layout.JournalBytes))
+            : (Target.With(data), Fast.With(database, Part(PartRole.Journal, Layout.JournalBytes)));
+
+        Partition Part(PartRole role, long bytes) =>
+            Partition.Of(cluster, store, role, bytes).WithEncryption(IsEncrypted);
+    }
+
+    /// <summary>The same plan, with or without encryption.</summary>
+    /// <exception cref="OperatorException">This machine or this layout cannot have it.</exception>
+    internal OsdPlan WithEncryption(bool isEncrypted)
+    {
+        if (isEncrypted && Layout is null)
+        {
+            throw new OperatorException(
+                $"{Target.Disk.Path} can be encrypted only with 1 GiB or more, and after 'storage upgrade finish'."
             );
+        }
+
+        if (isEncrypted)
+        {
+            CryptDevices.Require();
+        }
+
+        return this with
+        {
+            IsEncrypted = isEncrypted,
+        };
     }
 }

@@ -117,10 +117,16 @@ public sealed class OsdReplacement(NodeOsds node, bool confirmed)
                     one.Role == PartRole.Database && one.Store is { } store && own.Contains(store)
                 )
                 ?.Bytes;
-        OsdPlan plan = OsdAddition.Plan(target, shareBytes, fast, database, await node.MayPartitionAsync());
+        OsdPlan plan = OsdAddition
+            .Plan(target, shareBytes, fast, database, await node.MayPartitionAsync())
+            .WithEncryption(wishes.Encrypt || osd.Encrypted);
         plan.Tables(node.Cluster.Fsid, Guid.NewGuid());
         bool hasFolder = Directory.Exists(node.FolderOf(osd.Id));
         await CheckAsync(osd, plan, hasFolder);
+        if (plan.IsEncrypted)
+        {
+            await node.RequireDiskKeyAsync();
+        }
 
         // A new disk is made whole before the old store is given up. Where the old store is in the way, the monitors
         // have to agree first, because it cannot be had back.
@@ -131,11 +137,16 @@ public sealed class OsdReplacement(NodeOsds node, bool confirmed)
             : Guid.NewGuid();
         if (overwrites)
         {
-            await RegisterAsync(osd, next);
+            await RegisterAsync(osd, next, plan);
             Array.ForEach(own, OsdDisk.Release);
         }
 
-        await new OsdStaging(node).MakeAsync(plan, next, () => Task.FromResult(osd.Id), () => RegisterAsync(osd, next));
+        await new OsdStaging(node).MakeAsync(
+            plan,
+            next,
+            () => Task.FromResult(osd.Id),
+            () => RegisterAsync(osd, next, plan)
+        );
         if (!hasFolder)
         {
             await node.PlaceHereAsync([osd], confirmed);
@@ -168,13 +179,14 @@ public sealed class OsdReplacement(NodeOsds node, bool confirmed)
     }
 
     // The monitors answer a second request for the same store without a change.
-    private async Task RegisterAsync(OsdInfo osd, Guid store)
+    private async Task RegisterAsync(OsdInfo osd, Guid store, OsdPlan plan)
     {
         var request = new OsdCreateRequest
         {
             Osd = osd.Id,
             Uuid = store.ToString(),
             Replace = true,
+            Encrypted = plan.IsEncrypted,
             Confirmed = confirmed,
         };
         DaemonProcess? process = node.ProcessOf(osd.Id);

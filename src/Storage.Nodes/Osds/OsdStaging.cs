@@ -119,15 +119,29 @@ internal sealed class OsdStaging(NodeOsds node)
         (PartitionTable? data, PartitionTable? fast) = plan.Tables(node.Cluster.Fsid, store);
         plan.Target.Write(data!);
         plan.Fast?.Write(fast!);
-        OsdPart database = DiskSurvey.Take().PartsOf(store).Database
+        OsdParts parts = DiskSurvey.Take().PartsOf(store);
+        OsdPart database = parts.Database
             ?? throw new OperatorException(
                 $"{(plan.Fast ?? plan.Target).Disk.Path} has no file in /dev itself, so the OSD would not find it."
             );
-        DatabaseVolume.Format(OsdDisk.OpenPart(store, PartRole.Database, database), plan.Layout!.DatabaseBytes);
+        Func<IReadOnlyList<byte[]>> passphrases = OsdKeys.Of(Folder, store);
+        foreach (OsdPart part in plan.IsEncrypted ? parts.All : [])
+        {
+            CryptDevices.Format(part.Disk, part.Partition!, passphrases()[0]);
+        }
+
+        if (plan.IsEncrypted)
+        {
+            node.Report($"whatever {plan.Target.Disk.Path} held unencrypted before stays readable until it is erased");
+        }
+
+        string device = OsdDisk.OpenPart(store, PartRole.Database, database, passphrases);
+        DatabaseVolume.Format(device, plan.Layout!.DatabaseBytes);
         OsdDisk.Attach(Folder);
         string home = DatabaseVolume.FolderOf(store);
         OsdDisk.LinkDevices(home, store, hasJournal: plan.Fast is not null);
-        OsdFolder.FormatStore(home, plan.Layout.DataBytes, store, overwrite: true, plan.Layout.JournalBytes);
+        long journalBytes = parts.Journal?.Partition!.ContentBytes ?? 0;
+        OsdFolder.FormatStore(home, parts.Data!.Partition!.ContentBytes, store, overwrite: true, journalBytes);
         return home;
     }
 }

@@ -111,8 +111,12 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
             return true;
         }
 
-        // systemctl would wait without a word for as long as the daemon waits for its address.
-        if (Unit is not null && NodeFile.TryRead(Home) is { } node && ListenAddresses.IsMissing(node.Bind))
+        // systemctl would wait without a word for as long as the daemon waits for its address or its disk's key.
+        if (
+            Unit is not null
+            && NodeFile.TryRead(Home) is { } node
+            && (ListenAddresses.IsMissing(node.Bind) || !Osds.OsdUnlocking.TryWithMonitors(Folder))
+        )
         {
             Unit.Start(Confinement.Prepare(), waits: false);
             return false;

@@ -69,7 +69,19 @@ public sealed record SystemdUnit(string Name, string Folder)
         }
     }
 
-    internal void Stop() => Control("stop");
+    internal void Stop()
+    {
+        // These may wait for the key of an encrypted OSD, and would take its disks when it comes.
+        if (Hosting.Folders.OsdKeys.IsMarked(Folder))
+        {
+            SystemTool.Run("systemctl", "stop", Name, Helper("disk"), Helper("unlock"));
+            SystemTool.Run("systemctl", "stop", Helper("unlock-later"));
+        }
+
+        Control("stop");
+
+        string Helper(string kind) => Name.Replace("-osd@", $"-{kind}@", StringComparison.Ordinal);
+    }
 
     /// <summary>It is not started again.</summary>
     public void Disable()

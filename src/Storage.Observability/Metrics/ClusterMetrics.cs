@@ -22,6 +22,12 @@ public static class ClusterMetrics
                 .Add((int)(cluster.Check(code)?.Severity ?? HealthStatus.Ok) - 1, ("code", code.Name));
         }
 
+        foreach (HostInMaintenance host in status.Maintenance)
+        {
+            page.Gauge("storage_host_maintenance_timestamp_seconds", "Since when a host is in maintenance")
+                .Add(host.SinceUnixMs / 1000.0, ("osd_host", host.Name));
+        }
+
         page.Gauge("storage_volumes_protection_lapsed", "Volumes that have lost a schedule or mirror, unless muted")
             .Add((long)(cluster.Check(HealthCodes.ProtectionLapsed)?.Count ?? 0));
         foreach (string name in status.Quorum.Monitors)

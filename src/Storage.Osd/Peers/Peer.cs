@@ -37,6 +37,9 @@ internal sealed partial class Peer(
 
     public bool IsOpen { get; private set; }
 
+    /// <summary>The way to it over the cluster network.</summary>
+    public ClusterRoute Route { get; } = new();
+
     /// <summary>Whether the connection for data does not open, or its pings go unanswered.</summary>
     public bool IsDataLate => !IsRefused && state.Now - _dataHeardAt > state.Options.HeartbeatInterval * 2.5;
 
@@ -81,11 +84,27 @@ internal sealed partial class Peer(
     {
         if (state.IsRunning && _connection is null)
         {
-            _connection = transport.Connect(Address, this);
+            _connection = transport.Connect(Route.IsInUse ? Route.Address : Address, this);
             _pulse ??= new Pulse(state, transport, events, this);
             _pulse.Connect();
         }
     }
+
+    /// <summary>Replaces the connection for data by one that goes as <see cref="Route"/> says now.</summary>
+    public void Redial()
+    {
+        state.RarePaths.Reached(Route.IsInUse ? RarePath.ClusterNetworkTaken : RarePath.ClusterNetworkLeft);
+        IConnection? old = _connection;
+        (_connection, IsOpen) = (null, false);
+        old?.Close();
+        Connect();
+    }
+
+    /// <summary>Asks where it listens in the cluster network.</summary>
+    public void AskForAddress() => Send(OsdMessageType.AddressRequest, [], []);
+
+    /// <summary>Whether a connection that we made shows that clients can reach it too.</summary>
+    public bool ShowsLife(IConnection connection) => !Route.IsInUse || !ReferenceEquals(connection, _connection);
 
     public void Send(MessageType type, ReadOnlySpan<byte> body, ReadOnlySpan<BufferSegment> data)
     {
@@ -188,6 +207,7 @@ internal sealed partial class Peer(
     {
         _isRetired = true;
         IsOpen = false;
+        Route.Distrust();
         _pulse?.Close();
         IConnection? connection = _connection;
         _connection = null;
@@ -202,7 +222,7 @@ internal sealed partial class Peer(
         }
 
         bool isSame = Is(connection.Peer);
-        if (!isSame && IsOsd(connection.Peer))
+        if (!isSame && IsOsd(connection.Peer) && !Route.IsInUse)
         {
             deaths.Add(Osd, record.UpFrom); // another process has taken its place
         }
@@ -216,7 +236,11 @@ internal sealed partial class Peer(
         IsOpen = true;
         IsRefused = false;
         _dataHeardAt = state.Now;
-        Heard();
+        if (ShowsLife(connection))
+        {
+            Heard();
+        }
+
         events.OnPeerOpened(Osd);
     }
 
@@ -242,6 +266,14 @@ internal sealed partial class Peer(
         IsOpen = false;
         if (!state.IsRunning)
         {
+            return;
+        }
+
+        // A refusal in the cluster network may be a firewall's. Only the first network proves a death.
+        if (Route.IsInUse)
+        {
+            Route.Distrust();
+            Redial();
             return;
         }
 

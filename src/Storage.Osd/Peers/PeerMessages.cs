@@ -14,7 +14,8 @@ internal sealed class PeerMessages(
     BootRequests boot,
     MonitorOrders orders,
     GroupInbox inbox,
-    RequestCounter requests
+    RequestCounter requests,
+    ClusterListener clusterListener
 )
 {
     private const byte PingVersion = 2;
@@ -69,10 +70,11 @@ internal sealed class PeerMessages(
             throw new MalformedDataException($"message {(ushort)message.Type:x} from {connection.Peer}");
         }
 
-        peer?.Heard();
+        Peer? alive = peer?.ShowsLife(connection) == true ? peer : null;
+        alive?.Heard();
         if (message.Type is OsdMessageType.Ping or OsdMessageType.PingReply)
         {
-            HandlePing(connection, in message, peer);
+            HandlePing(connection, in message, alive);
         }
         else if (message.Type == OsdMessageType.DirectReadNotes)
         {
@@ -81,6 +83,17 @@ internal sealed class PeerMessages(
         else if (OsdMessageType.IsOfGroup(message.Type))
         {
             inbox.Take(connection, message.Type, message.Body, message.Data);
+        }
+        else if (message.Type == OsdMessageType.AddressRequest)
+        {
+            WireWriter body = state.Body();
+            body.WriteString(clusterListener.Host ?? "");
+            connection.Send(OsdMessageType.AddressReply, body.WrittenSpan);
+        }
+        else if (message.Type == OsdMessageType.AddressReply && peer is not null)
+        {
+            string host = new WireReader(message.Body).ReadString();
+            peer.Route.Learn(host.Length > 0 ? peer.Address with { Host = host } : default);
         }
         else
         {

@@ -15,6 +15,7 @@ internal sealed class PeerTable(
     MonitorLink monitor,
     DiskSpace space,
     ProvenDeaths deaths,
+    ClusterRoutes routes,
     IPeerEvents events
 )
 {
@@ -89,14 +90,14 @@ internal sealed class PeerTable(
 
         TimeSpan now = state.Now,
             since = now - _heartbeatAt;
-        if (since < state.Options.HeartbeatInterval || !(state.IsUp || isProving))
+        if (since >= state.Options.HeartbeatInterval && (state.IsUp || isProving))
         {
-            return;
+            _heartbeatAt = now;
+            // Who was stopped himself must not take his own absence for others' silence.
+            Heartbeat(since > state.Options.HeartbeatInterval * 3 ? since : TimeSpan.Zero);
         }
 
-        _heartbeatAt = now;
-        // Who was stopped himself must not take his own absence for others' silence.
-        Heartbeat(since > state.Options.HeartbeatInterval * 3 ? since : TimeSpan.Zero);
+        routes.Tick(_peers);
     }
 
     /// <summary>Pings peers at once, besides the regular pings.</summary>
@@ -127,6 +128,7 @@ internal sealed class PeerTable(
 
         _peers.Clear();
         _links.Close();
+        routes.Close();
     }
 
     private Peer? Find(OsdId osd)

@@ -130,6 +130,13 @@ public static class OsdMessageType
     /// object's size (i32 each), how many reads it stands for (u8). No answer.</summary>
     public const MessageType DirectReadNotes = (MessageType)0x322;
 
+    /// <summary>OSD → OSD, from <see cref="Cluster.FormatLevel.ClusterNetwork"/> on: where do you listen in the cluster
+    /// network. No body.</summary>
+    public const MessageType AddressRequest = (MessageType)0x323;
+
+    /// <summary>Answer: the IP address (string), or an empty one. The port is the OSD's usual one.</summary>
+    public const MessageType AddressReply = (MessageType)0x324;
+
     /// <summary>Primary → target: keep a slot for this PG's recovery or backfill; kind (u8), priority (i32). Sent again
     /// to renew.</summary>
     public const MessageType Reserve = (MessageType)0x3A0;

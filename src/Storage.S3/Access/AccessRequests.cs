@@ -10,7 +10,33 @@ namespace Storage.S3.Access;
 /// <summary>Requests on who may use a bucket: its access control list and its policy.</summary>
 internal sealed class AccessRequests(BucketStore buckets, ICallerDirectory callers)
 {
-    private const int LargestPolicy = 20 << 10;
+    internal const int LargestPolicy = 20 << 10;
+
+    /// <summary>A bucket's settings with another policy.</summary>
+    /// <param name="settings">The present ones.</param>
+    /// <param name="bucket">The bucket's name.</param>
+    /// <param name="text">The policy; null for none.</param>
+    /// <param name="principalIds">What <see cref="ICallerDirectory.FindPrincipalIdsAsync"/> has found for it.</param>
+    /// <param name="bindsOwner">It may also keep the owner from changing it.</param>
+    /// <exception cref="S3Exception">The policy is refused.</exception>
+    internal static BucketSettings WithPolicy(
+        BucketSettings settings,
+        string bucket,
+        string? text,
+        string? principalIds = null,
+        bool bindsOwner = false
+    )
+    {
+        if (text is not null)
+        {
+            BucketPolicy.Check(text, bucket, settings);
+        }
+
+        return settings
+            .With(BucketPolicy.Setting, text)
+            .With(BucketPolicy.PrincipalsSetting, principalIds)
+            .With(BucketPolicy.BindingSetting, bindsOwner ? "true" : null);
+    }
 
     internal static Task GetListAsync(S3Call call, BucketRecord bucket) =>
         S3Xml.WriteAsync(call.Context, 200, ListOf(bucket).ToXml(bucket.Owner));
@@ -27,15 +53,7 @@ internal sealed class AccessRequests(BucketStore buckets, ICallerDirectory calle
 
     internal async Task DeletePolicyAsync(S3Call call, BucketRecord bucket)
     {
-        await buckets.ChangeAsync(
-            bucket,
-            settings =>
-                settings
-                    .With(BucketPolicy.Setting, null)
-                    .With(BucketPolicy.BindingSetting, null)
-                    .With(BucketPolicy.PrincipalsSetting, null),
-            call.Cancellation
-        );
+        await buckets.ChangeAsync(bucket, settings => WithPolicy(settings, bucket.Name, null), call.Cancellation);
         call.Response.StatusCode = 204;
     }
 
@@ -71,14 +89,7 @@ internal sealed class AccessRequests(BucketStore buckets, ICallerDirectory calle
         string? ids = await callers.FindPrincipalIdsAsync(text, call.Cancellation);
         await buckets.ChangeAsync(
             bucket,
-            settings =>
-            {
-                BucketPolicy.Check(text, bucket.Name, settings);
-                return settings
-                    .With(BucketPolicy.Setting, text)
-                    .With(BucketPolicy.PrincipalsSetting, ids)
-                    .With(BucketPolicy.BindingSetting, binds ? "true" : null);
-            },
+            settings => WithPolicy(settings, bucket.Name, text, ids, binds),
             call.Cancellation
         );
         call.Response.StatusCode = 204;

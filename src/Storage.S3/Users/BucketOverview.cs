@@ -13,6 +13,11 @@ public sealed record BucketOverview(
     IReadOnlyList<(string Name, string Text)> Documents
 )
 {
+    /// <summary>The IDs of its lifecycle rules.</summary>
+    public IReadOnlyList<string> Rules { get; private init; } = [];
+
+    internal static string? IdOf(System.Xml.Linq.XElement rule) => rule.Element(Protocol.S3Xml.Namespace + "ID")?.Value;
+
     internal static BucketOverview Of(BucketSettings settings)
     {
         List<(string, string)> documents = [];
@@ -35,6 +40,12 @@ public sealed record BucketOverview(
             VersioningState.Suspended => "suspended",
             _ => "off",
         };
-        return new BucketOverview(versioning, QuotaKeeper.Of(settings) ?? S3Quota.None, documents);
+        return new BucketOverview(versioning, QuotaKeeper.Of(settings) ?? S3Quota.None, documents)
+        {
+            Rules =
+            [
+                .. settings.Document(Lifecycle.LifecycleRule.Setting)?.Elements().Select(IdOf).OfType<string>() ?? [],
+            ],
+        };
     }
 }

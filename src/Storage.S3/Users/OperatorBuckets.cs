@@ -51,6 +51,9 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     /// <summary>The users of S3.</summary>
     public UserStore Users { get; } = new(client, s_options, time);
 
+    /// <summary>Changes versioning, policies and lifecycle rules.</summary>
+    public OperatorSettings Settings => field ??= new(_requests, new IamService(client, s_options, time).Callers);
+
     /// <summary>The pool of users and indexes; null if the cluster has no S3.</summary>
     public long? IndexPool => client.Map?.FindPool(s_options.IndexPool)?.Id;
 

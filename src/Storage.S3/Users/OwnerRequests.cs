@@ -121,6 +121,24 @@ internal sealed class OwnerRequests(ObjectStack stack)
         );
     }
 
+    /// <summary>Changes a bucket's settings, if its owner may take an action.</summary>
+    internal Task ChangeAsync(
+        OwnedBucket bucket,
+        S3Action action,
+        Func<Settings.BucketSettings, Settings.BucketSettings> change,
+        CancellationToken cancellation
+    ) =>
+        RunAsync(
+            // No object's data passes, and a policy that demands TLS must not lock the operator out of its own change.
+            Access(action, bucket, "") with
+            {
+                Facts = new Dictionary<string, string>(s_facts) { ["aws:securetransport"] = "true" },
+            },
+            () => true,
+            async (found, _) => await stack.Buckets.ChangeAsync(found, change, cancellation),
+            cancellation
+        );
+
     /// <summary>Lists a page of the objects and folders directly below a prefix.</summary>
     internal async Task<ListingPage> ListAsync(
         OwnedBucket bucket,

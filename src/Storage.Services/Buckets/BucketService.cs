@@ -181,6 +181,60 @@ public sealed class BucketService
             cancellation
         );
 
+    /// <summary>Changes a bucket's versioning, its policy or one of its lifecycle rules.</summary>
+    public Task<BucketChange> ConfigureAsync(
+        ConfigureBucketRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                OwnedBucket bucket = await _s3.Buckets.FindAsync(S3Fields.Bucket(request.Bucket), cancellation);
+                OperatorSettings settings = _s3.Buckets.Settings;
+                await (
+                    request switch
+                    {
+                        { Versioning: "enabled" or "suspended" } => settings.SetVersioningAsync(
+                            bucket,
+                            request.Versioning == "enabled",
+                            cancellation
+                        ),
+                        { HasPolicy: true } => settings.SetPolicyAsync(
+                            bucket,
+                            request.Policy is "" ? null : request.Policy,
+                            cancellation
+                        ),
+                        { Rule: { Id.Length: > 0 } rule } => settings.SetRuleAsync(
+                            bucket,
+                            S3Fields.Text(rule.Id, "a rule's ID", 255),
+                            new ExpiryRule(
+                                rule.Prefix is "" ? "" : S3Fields.Text(rule.Prefix, "a prefix", 1024),
+                                rule.HasExpireDays ? rule.ExpireDays : null,
+                                rule.HasOldVersionDays ? rule.OldVersionDays : null,
+                                rule.HasUploadDays ? rule.UploadDays : null
+                            ),
+                            request.Replace,
+                            cancellation
+                        ),
+                        { RemoveRule.Length: > 0 } => settings.SetRuleAsync(
+                            bucket,
+                            request.RemoveRule,
+                            null,
+                            replaces: false,
+                            cancellation
+                        ),
+                        _ => throw S3Fields.Invalid(
+                            "give a policy, a rule's ID, or the versioning 'enabled' or 'suspended'."
+                        ),
+                    }
+                );
+                return new BucketChange { Bucket = bucket.Name };
+            },
+            cancellation
+        );
+
     /// <summary>Compares a bucket's counters with its index, and corrects them unless the request only
     /// checks.</summary>
     public Task<BucketCount> RecountAsync(

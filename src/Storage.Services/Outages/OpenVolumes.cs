@@ -15,7 +15,7 @@ internal static class OpenVolumes
     public static async Task<string?> NameAsync(
         VolumeStore store,
         IEnumerable<PoolInfo> pools,
-        Func<VolumeOpener, bool> isHit,
+        Func<VolumeInfo, VolumeOpener, bool> isHit,
         CancellationToken cancellation
     )
     {
@@ -35,7 +35,12 @@ internal static class OpenVolumes
                     PageSize,
                     cancellation
                 );
-                found.AddRange(volumes.Select(one => one.Info).OfType<VolumeInfo>().SelectMany(one => Of(one, isHit)));
+                found.AddRange(
+                    volumes
+                        .Select(one => one.Info)
+                        .OfType<VolumeInfo>()
+                        .SelectMany(one => Of(one, opener => isHit(one, opener)))
+                );
             }
         }
 

@@ -96,6 +96,37 @@ public sealed class OutageCheck(
                 cancellation
             );
 
+    /// <summary>Names the first few clients that have a volume open; null if there are none.</summary>
+    public Task<string?> NameGuestsAsync(ClusterMap map, CancellationToken cancellation) =>
+        NameOpenersAsync([.. map.VisiblePools], static (_, opener) => opener.ClientCount > 0, cancellation);
+
+    /// <summary>Names the first few clients that reach a volume only through some gateways; null if there are none.
+    /// </summary>
+    public Task<string?> NameGuestsWithoutOtherPathAsync(
+        ClusterMap map,
+        IReadOnlyList<GatewayRecord> gateways,
+        CancellationToken cancellation
+    )
+    {
+        GatewayRecord[] all = [.. GatewayRecord.AllOf(map)],
+            stopped = [.. gateways.Where(gateway => gateway is { Kind: "nbd", State: GatewayState.Up })];
+        GatewayRecord[] lost = [.. stopped, .. all.Where(gateway => gateway.State != GatewayState.Up)];
+        return NameOpenersAsync(
+            stopped.Length == 0 ? [] : [.. map.VisiblePools],
+            (volume, opener) =>
+                IsOfAny(opener, stopped)
+                && !opener.HasAllHostsIn(volume.Openers.All.Where(other => !IsOfAny(other, lost))),
+            cancellation
+        );
+
+        // Volumes know a gateway as "nbd at HOST, IP:PORT".
+        static bool IsOfAny(Volumes.VolumeOpener opener, GatewayRecord[] some) =>
+            some.Any(gateway =>
+                opener.Gateway.Contains($" at {gateway.Host}, ", StringComparison.Ordinal)
+                && opener.Gateway.EndsWith(":" + gateway.Address.Split(':')[^1], StringComparison.Ordinal)
+            );
+    }
+
     // Placing the PGs of a large cluster takes long, and must not keep the caller from giving up.
     private static Task<OutageForecast?> JudgeAsync(Func<OutageForecast?> make, Action<string> found) =>
         CpuWorker.ThreadPool.RunAsync(() =>
@@ -128,7 +159,7 @@ public sealed class OutageCheck(
             ])
                 ?? await NameOpenersAsync(
                     loss.Pools,
-                    opener => opener.ClientNames.Any(names => names.Contains(loss.Identity)),
+                    (_, opener) => opener.ClientNames.Any(names => names.Contains(loss.Identity)),
                     cancellation
                 );
             if (users is not null)
@@ -145,7 +176,7 @@ public sealed class OutageCheck(
             {
                 found($"S3 clients may no longer reach their objects in pool {pool.Name}");
             }
-            else if (isGone && await NameOpenersAsync([pool], _ => true, cancellation) is { } users)
+            else if (isGone && await NameOpenersAsync([pool], (_, _) => true, cancellation) is { } users)
             {
                 found($"clients would {(next is null ? "lose" : "no longer find")} pool {pool.Name}: {users}");
             }
@@ -166,18 +197,13 @@ public sealed class OutageCheck(
             found("no S3 gateway would be left, so all requests of S3 clients would fail");
         }
 
-        // Volumes know a gateway as "nbd at HOST, IP:PORT".
-        string[] ports =
-        [
-            .. from daemon in daemons
-            where daemon.Key.StartsWith("nbd.", StringComparison.Ordinal)
-            select ":" + daemon.Value.Split(':')[^1],
-        ];
-        string? users = await NameOpenersAsync(
-            ports.Length == 0 ? [] : [.. map.VisiblePools],
-            opener =>
-                opener.Gateway.Contains($" at {host}, ", StringComparison.Ordinal)
-                && ports.Any(port => opener.Gateway.EndsWith(port, StringComparison.Ordinal)),
+        string? users = await NameGuestsWithoutOtherPathAsync(
+            map,
+            [
+                .. from daemon in daemons
+                where daemon.Key.StartsWith("nbd.", StringComparison.Ordinal)
+                select new GatewayRecord($"nbd.{host}", host, daemon.Value, ""),
+            ],
             cancellation
         );
         if (users is not null)
@@ -188,7 +214,7 @@ public sealed class OutageCheck(
 
     private Task<string?> NameOpenersAsync(
         PoolInfo[] pools,
-        Func<Volumes.VolumeOpener, bool> isHit,
+        Func<Block.VolumeInfo, Volumes.VolumeOpener, bool> isHit,
         CancellationToken cancellation
     ) =>
         pools.Length == 0

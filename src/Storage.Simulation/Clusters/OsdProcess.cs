@@ -40,6 +40,7 @@ internal sealed class OsdProcess
             Level = node.Level,
             ListenAddress = new NodeAddress(node.Host, OsdNode.Port),
             MonitorAddresses = node.Cluster.MonitorAddresses,
+            MachineAddresses = () => [node.Host, Faults.ClusterNetworkFaults.AddressOf(node.Id)],
             LogEntries = scenario.LogEntries,
             LogEntriesInAll = scenario.LogEntriesInAll,
             LargestLag = (ulong)scenario.LargestLag,

@@ -24,6 +24,8 @@ internal sealed partial class FaultDriver
     private readonly Action<Exception> _failed;
     private readonly LossBudget _budget;
     private readonly LinkAndMonitorFaults _links;
+    private readonly ClusterNetworkFaults _clusterNetwork;
+    private readonly MaintenanceFaults _maintenance;
     private readonly ForgetfulDisks _forgetful;
     private readonly HashSet<OsdNode> _out = [];
     private readonly HashSet<OsdNode> _light = [];
@@ -42,6 +44,8 @@ internal sealed partial class FaultDriver
         _clients = clients;
         _failed = failed;
         _links = new LinkAndMonitorFaults(cluster, clients, failed);
+        _clusterNetwork = new ClusterNetworkFaults(cluster);
+        _maintenance = new MaintenanceFaults(cluster);
         _budget = new LossBudget(cluster);
         _forgetful = new ForgetfulDisks(cluster, _budget, After, CountAsDestroyed);
     }
@@ -64,6 +68,8 @@ internal sealed partial class FaultDriver
         _cluster.Network.HealAll();
         _cluster.Network.EndSlowness();
         _links.HealAll();
+        _clusterNetwork.HealAll();
+        _maintenance.HealAll();
         _cluster.Network.Options.BreakProbability = 0;
         _cluster.Network.Options.DelayProbability = 0;
         foreach (SimulatedNode node in _cluster.Daemons.Concat(_clients))
@@ -177,6 +183,8 @@ internal sealed partial class FaultDriver
                     or FaultKind.DamageCopies
                     or FaultKind.DestroyBlock
                     or FaultKind.RestartOsd
+                    or FaultKind.ClusterNetwork
+                    or FaultKind.Maintenance
         )
         {
             return;
@@ -298,6 +306,12 @@ internal sealed partial class FaultDriver
                 break;
             case FaultKind.BadLink or FaultKind.SickMonitorDisk or FaultKind.OldMonitors:
                 _links.Inject(fault);
+                break;
+            case FaultKind.ClusterNetwork:
+                _cluster.Operator.Run(_ => Workload.Watch(_clusterNetwork.RunAsync(fault), _failed), null);
+                break;
+            case FaultKind.Maintenance:
+                _cluster.Operator.Run(_ => Workload.Watch(_maintenance.RunAsync(fault), _failed), null);
                 break;
             case FaultKind.BreakConnections:
                 Note("connections break");

@@ -170,6 +170,14 @@ public enum FaultKind
 
     /// <summary>One monitor, all but the leader, or all of them start from copies that were taken earlier.</summary>
     OldMonitors,
+
+    /// <summary>A machine's port in the cluster network is cut, cut one way, loses packets or drops large frames; or
+    /// an operator switches that network off for a while. The first such fault switches it on.</summary>
+    ClusterNetwork,
+
+    /// <summary>An operator puts a host in maintenance if the monitors allow that, for longer than its OSD may else be
+    /// down.</summary>
+    Maintenance,
 }
 
 /// <summary>One fault of a plan. All that it leaves open is in its numbers, so that a plan with another fault taken out
@@ -240,7 +248,8 @@ public sealed record FaultPlan(IReadOnlyList<Fault> Faults)
             int[] targets = [random.Next(1 << 20), random.Next(1 << 20), random.Next(1 << 20), random.Next(1 << 20)];
             double length = kind switch
             {
-                FaultKind.LongCrash => 8 + Exponential.Draw(random, 10),
+                FaultKind.LongCrash or FaultKind.Maintenance or FaultKind.ClusterNetwork => 8
+                    + Exponential.Draw(random, 10),
                 FaultKind.FullDatabase => 2 + Exponential.Draw(random, 12),
                 FaultKind.HungDisk => 5 + Exponential.Draw(random, 40),
                 FaultKind.CrawlingDisk or FaultKind.OverloadedDisks => 30 + Exponential.Draw(random, 40),

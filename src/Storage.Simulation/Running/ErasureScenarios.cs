@@ -42,6 +42,7 @@ public static class ErasureScenarios
     internal static bool MayBeDrawn(Scenario mix) =>
         MayHaveCode(mix)
         && mix.Name != LinkScenario.Mix.Name
+        && mix.Name != LinkScenario.Upkeep.Name
         && mix is { DrawsCode: false, DrawsTiers: false, Layout: null, Tiers.Count: 0 }
         && mix is { TargetHosts: 0, RealStores: false, TrashShare: 0 };
 

@@ -3,7 +3,8 @@ using Storage.Simulation.Faults;
 namespace Storage.Simulation.Running;
 
 /// <summary>The mix <c>links</c>. Most seeds have one long fault of a link or of monitors, and the others have many
-/// short ones between crashes. Its times cannot be shortened, so other mixes do not draw it.</summary>
+/// short ones between crashes. The mix <c>upkeep</c> is alike, for the cluster network and for maintenance. Their times
+/// cannot be shortened, so other mixes do not draw them.</summary>
 internal static class LinkScenario
 {
     public static Scenario Mix { get; } =
@@ -32,6 +33,34 @@ internal static class LinkScenario
             ),
             DrawPlan = Draw,
         };
+
+    public static Scenario Upkeep { get; } =
+        Mix with
+        {
+            Name = "upkeep",
+            MinOsds = 4,
+            ThinkTime = TimeSpan.FromSeconds(0.3),
+            FaultInterval = TimeSpan.FromSeconds(4),
+            FaultLength = 1,
+            Faults = NamedScenarios.Mix(
+                (FaultKind.ClusterNetwork, 4),
+                (FaultKind.Maintenance, 3),
+                (FaultKind.Partition, 1),
+                (FaultKind.CrashLeader, 1),
+                (FaultKind.CrashOsd, 1),
+                (FaultKind.Pause, 1)
+            ),
+            DrawPlan = DrawUpkeep,
+        };
+
+    private static FaultPlan DrawUpkeep(Random random)
+    {
+        bool isAlone = random.Next(3) == 0;
+        int[] targets = [.. Enumerable.Range(0, 4).Select(_ => random.Next(1 << 20))];
+        TimeSpan length = isAlone ? ClusterNetworkFaults.Checked : TimeSpan.FromSeconds(random.Next(1, 12));
+        var first = new Fault(TimeSpan.Zero, FaultKind.ClusterNetwork, targets, length);
+        return new FaultPlan([first, .. isAlone ? [] : FaultPlan.Draw(Upkeep, random).Faults]);
+    }
 
     private static FaultPlan Draw(Random random)
     {

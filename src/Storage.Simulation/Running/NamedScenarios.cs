@@ -310,6 +310,7 @@ internal static class NamedScenarios
         GatewayScenarios.ReadOnly,
         TargetScenario.Mix,
         LinkScenario.Mix,
+        LinkScenario.Upkeep,
         new Scenario
         {
             Name = "beacons",

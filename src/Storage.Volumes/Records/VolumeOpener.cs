@@ -55,6 +55,14 @@ public sealed record VolumeOpener(
         ClientNames.Any(names => names.Contains(name))
         || (UnlistedHosts.Count > 0 && UnlistedHosts.Contains(HostNames.HashOf(name)));
 
+    /// <summary>Whether all its clients are known to be iSCSI or NVMe hosts that other openers serve too.</summary>
+    public bool HasAllHostsIn(IEnumerable<VolumeOpener> others) =>
+        Initiators.All(names =>
+            names.Any(name =>
+                HostNames.IsOfHost(name) && others.Any(one => one.Snapshot == Snapshot && one.HasHost(name))
+            )
+        );
+
     /// <summary>The machine of a client's address.</summary>
     /// <param name="client">HOST:PORT.</param>
     /// <returns>HOST.</returns>

@@ -60,9 +60,16 @@ public sealed class Browser(IPlaywright driver, IBrowserContext window, IPage pa
     public Task FollowAsync(string link) =>
         page.GetByRole(AriaRole.Link, new() { Name = link, Exact = true }).ClickAsync();
 
-    /// <summary>Fills in fields, presses a button, and waits for a text.</summary>
+    /// <summary>Opens the page's forms, fills in fields, presses a button, and waits for a text.</summary>
     public async Task PressAsync(string button, string outcome, params (string Label, string Text)[] fields)
     {
+        ILocator closed = page.Locator(".demand:not([open]) > summary");
+        await page.WaitForLoadStateAsync();
+        while (await closed.CountAsync() > 0)
+        {
+            await closed.First.ClickAsync();
+        }
+
         foreach ((string label, string text) in fields)
         {
             await page.GetByLabel(label, new() { Exact = true }).FillAsync(text);

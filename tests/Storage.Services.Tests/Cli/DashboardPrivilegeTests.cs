@@ -39,6 +39,10 @@ public sealed class DashboardPrivilegeTests
     [InlineData("verb=s3 user info&name=alice", false)]
     [InlineData("verb=config set&who=s3&key=k&value=v", false)]
     [InlineData("verb=daemon kill&daemon=mon.a", false)]
+    [InlineData("verb=node maintenance enter&host=host1", true)]
+    [InlineData("verb=node rm&host=host1", false)]
+    [InlineData("verb=volume backup target rm&name=far", false)]
+    [InlineData("verb=mirror peer create", false)]
     [InlineData("verb=notify add&name=ops&webhook=http://ops.test/", false)]
     public void AnAdministratorMayDoAllAnOperatorSomeAndAViewerNothing(string form, bool isForOperators)
     {
@@ -111,6 +115,7 @@ public sealed class DashboardPrivilegeTests
     [InlineData("verb=s3 quota&bucket=b&size= &objects=5", "storage s3 quota --bucket=b --max-objects=5")]
     [InlineData("verb=pool set redundancy&pool=p&value=2", "storage pool set p redundancy 2")]
     [InlineData("verb=volume rename&volume=fast/a&name=b", "storage volume rename fast/a fast/b")]
+    [InlineData("verb=volume create&place=fast/&name=b&size=1G", "storage volume create fast/b --size=1G")]
     public void AFormBecomesCommandsThatTheProgramTakes(string form, string commands)
     {
         IReadOnlyList<Change> steps = Read(form).Steps;
@@ -123,6 +128,11 @@ public sealed class DashboardPrivilegeTests
     [InlineData("verb=pool tier add&pool=p&class=hdd&redundancy=2&insist=1")]
     [InlineData("verb=volume resize --allow-shrink&volume=a&size=1G")]
     [InlineData("verb=volume backup create&volume=a&target=far")]
+    [InlineData("verb=volume qos&volume=a&iops=none&bandwidth=1MiB")]
+    [InlineData("verb=schedule create&name=s&volume=a&target=far&every=1d&at=02:30&zone=UTC&last=1&daily=2&weekly=3")]
+    [InlineData("verb=s3 bucket lifecycle&bucket=b&rule=r&prefix=p&days=1&versions=2&uploads=3")]
+    [InlineData("verb=s3 bucket policy&bucket=b&policy={}")]
+    [InlineData("verb=node maintenance enter&host=h&lower-min-size=on&let-clients-wait=on&disconnect-guests=on")]
     [InlineData("verb=volume backup rm&backup=a@2026-12-24T20:50:00Z&target=far")]
     [InlineData("verb=volume restore&backup=a@2026-12-24T20:50:00Z&name=b&target=far")]
     [InlineData("verb=mirror enable&name=a&every=5m&peer=far")]

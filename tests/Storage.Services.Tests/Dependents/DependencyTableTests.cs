@@ -78,6 +78,7 @@ public sealed partial class DependencyTableTests
         ["BlocklistRemove"] = null,
         ["GatewayRemove"] = null,
         ["MonRemove"] = null,
+        ["NodeDrain"] = null,
         ["OsdMove"] = null,
         ["OsdPurge"] = null,
     };

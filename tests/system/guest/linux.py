@@ -77,7 +77,8 @@ class Linux:
 
     `ports` maps "ADDRESS:PORT" as the guest sees it, with an address from 10.0.2.100 to 10.0.2.254, to a port of this
     machine's loopback address. `shares` maps a folder of the guest to a folder of this machine, which the guest can
-    only read. The guest can write to /control, which is the folder `control` here until the guest is closed.
+    only read. The guest can write to /control, which is the folder `control` here until the guest is closed. With
+    `counts_time` its clock follows its instructions, so that daemons meet their time limits on a busy machine too.
     """
 
     def __init__(
@@ -86,6 +87,7 @@ class Linux:
         shares: Mapping[str, Path] | None = None,
         memory_mib: int = 2048,
         cpus: int = 1,
+        counts_time: bool = False,
     ) -> None:
         image = Path(os.environ.get("STORAGE_LINUX_GUEST", HERE.parents[2] / "artifacts/linux"))
         if "STORAGE_LINUX_GUEST" not in os.environ or not (image / "version").exists():
@@ -98,6 +100,7 @@ class Linux:
         self._channel, theirs = socket.socketpair()
         shares = shares or {}
         command = ["qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "Westmere", "-smp", str(cpus)]
+        command += ["-icount", "shift=0"] if counts_time else []
         command += ["-m", f"{memory_mib}M", "-nodefaults", "-display", "none", "-no-reboot"]
         command += ["-kernel", str(image / "kernel"), "-initrd", str(image / "initrd")]
         command += ["-append", "console=ttyS0 loglevel=5 panic=-1 mitigations=off net.ifnames=0 cryptomgr.notests"]

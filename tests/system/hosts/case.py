@@ -136,17 +136,21 @@ class HostsCase(unittest.TestCase):
 
         return Load(self, put, lambda name: (folder / name).read_bytes(), remount)
 
-    def bucket(self, host, keys):
-        """A load on a bucket over HTTPS; the SDK repeats requests while a gateway restarts."""
-        client = boto3.client(
+    def s3(self, host, keys):
+        """A client over HTTPS; it repeats requests while a gateway restarts."""
+        return boto3.client(
             "s3",
             "us-east-1",
             endpoint_url=f"https://{self.address(host)}:10808",
-            verify=str(self.state(host) / "ca-cert.pem"),
+            verify=str(self.state(host if host <= 16 else 1) / "ca-cert.pem"),
             aws_access_key_id=keys["access_key"],
             aws_secret_access_key=keys["secret_key"],
             config=botocore.config.Config(proxies={}, retries={"mode": "standard", "max_attempts": 10}),
         )
+
+    def bucket(self, host, keys):
+        """A load on a bucket."""
+        client = self.s3(host, keys)
         client.create_bucket(Bucket="load")
         return Load(
             self,

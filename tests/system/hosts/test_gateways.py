@@ -1,4 +1,4 @@
-"""Two NBD gateways behind one address, with the very recipe of docs/operate/gateways.md."""
+"""The gateways of two nodes behind one address, with what 'storage gateway keepalived' prints."""
 import os
 import re
 import signal
@@ -18,13 +18,12 @@ class SharedAddress(HostsCase):
         self.boot()
         self.shared = self.address(90)
         manual = (ROOT / "docs/operate/gateways.md").read_text()
-        recipe = re.search(r"```text\n(.*?)```", manual, re.DOTALL)[1]
         self.on(1, re.search(r"^sysctl .*", manual, re.MULTILINE)[0])
         self.hypervisor = ["nsenter", "--net", "--target", (self.data / "hosts/host1/pid").read_text().strip()]
-        (self.data / "keepalived.conf").write_text(recipe.replace("10.77.0.100", self.shared))
         for host in GATEWAYS:
             self.on(host, f"storage join --bind 0.0.0.0 --alias {self.shared}")
-            self.spawn(host, "keepalived --dont-fork --log-console --vrrp --use-file=$PWD/keepalived.conf")
+            self.on(host, f"storage gateway keepalived {self.shared} --for s3 --for nbd >keepalived{host}.conf")
+            self.spawn(host, f"keepalived --dont-fork --log-console --vrrp --use-file=$PWD/keepalived{host}.conf")
         self.healthy()
         until("the shared address", self.holder)
         self.on(1, "storage volume create vm --size 256MiB; storage auth create guest --allow 'volumes rw'")
@@ -33,6 +32,7 @@ class SharedAddress(HostsCase):
             "--object", f"tls-creds-x509,id=tls,endpoint=client,dir={self.data}/guest",
             "--blockdev", f"driver=nbd,node-name=disk,{server},export=vm,reconnect-delay=120,tls-creds=tls",
         ])
+        bucket = self.bucket(90, self.ask(1, "s3 user create load"))
         disk.take_longest()
 
         first = self.holder()
@@ -47,4 +47,6 @@ class SharedAddress(HostsCase):
         self.on(self.holder(), "ip link set eth0 down")
         until("the address to move back", lambda: self.holder() == first)
         figure("its machine gone, longest write", disk.take_longest())
+        figure("to the bucket", bucket.take_longest())
         disk.verify()
+        bucket.verify()

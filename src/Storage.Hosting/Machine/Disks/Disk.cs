@@ -30,7 +30,7 @@ public sealed record Disk(string Path, string Number)
     public string KernelName => System.IO.Path.GetFileName(Facts);
 
     /// <summary>The whole disk's model, or a mapped device's name; empty if it has neither.</summary>
-    public string Model => FactOfWhole("device/model") ?? Fact("dm/name") ?? "";
+    public string Model => FactOfWhole("device/model") ?? MapperName ?? "";
 
     /// <summary>The whole disk's serial number, or else its WWID; empty if it has neither.</summary>
     public string Serial =>
@@ -103,6 +103,9 @@ public sealed record Disk(string Path, string Number)
 
     /// <summary>Another device is made of it, as of each path to a disk that has several.</summary>
     public bool IsHeld => Listed(Facts + "/holders").Any(holder => holder.MappedPartitionNumber is null);
+
+    /// <summary>Its name in the device mapper; null for other devices.</summary>
+    internal string? MapperName => Fact("dm/name");
 
     /// <summary>Where sysfs is mounted; tests give a folder of their own.</summary>
     internal string Sysfs { get; init; } = "/sys";
@@ -192,6 +195,9 @@ public sealed record Disk(string Path, string Number)
 
     /// <summary>The kernel's loop devices, which may have no files.</summary>
     internal static IEnumerable<Disk> Loops() => Listed("/sys/block", "/sys").Where(disk => disk.IsOneOf(["loop"]));
+
+    /// <summary>The devices of the device mapper, which may have no files.</summary>
+    internal static IEnumerable<Disk> Mapped() => Listed("/sys/block", "/sys").Where(disk => disk.IsOneOf(["dm-"]));
 
     /// <summary>The device that a path leads to; null if it leads to none.</summary>
     public static Disk? At(string path) =>

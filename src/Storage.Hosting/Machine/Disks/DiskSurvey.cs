@@ -30,12 +30,20 @@ public sealed record OsdPart(SurveyedDisk On, Partition? Partition)
     /// <summary>The disk that this was found on.</summary>
     public Disk Disk => On.Disk;
 
-    /// <summary>The MAJOR:MINOR of its device, which is made now if there is none.</summary>
-    internal string Open() => Partition is null ? Disk.Number : PartitionDevices.Open(Disk, Partition);
+    /// <summary>The MAJOR:MINOR of the device with its content, which is made now if there is none.</summary>
+    internal string Open(Func<IReadOnlyList<byte[]>> passphrases) =>
+        Partition is null ? Disk.Number : CryptDevices.OpenContent(Disk, Partition, passphrases);
 }
 
 /// <summary>The parts of an OSD that this machine has; null for each that it has not.</summary>
-public sealed record OsdParts(OsdPart? Data, OsdPart? Database, OsdPart? Journal);
+public sealed record OsdParts(OsdPart? Data, OsdPart? Database, OsdPart? Journal)
+{
+    /// <summary>Those that this machine has.</summary>
+    public IEnumerable<OsdPart> All => ((OsdPart?[])[Data, Database, Journal]).OfType<OsdPart>();
+
+    /// <summary>Whether they are encrypted.</summary>
+    public bool AreEncrypted => All.Any(part => part.Partition is { IsEncrypted: true });
+}
 
 /// <summary>What the disks of this machine hold, at one moment. Devices are found by their content, never by their
 /// names.</summary>

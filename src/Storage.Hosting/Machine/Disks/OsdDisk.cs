@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using Storage.Coding;
+using Storage.Hosting.Folders;
 using Storage.ObjectStore.Disk;
 using Storage.Reactor.Files;
 
@@ -78,8 +79,17 @@ public static class OsdDisk
 
     /// <summary>As root: makes a part's device and its file.</summary>
     /// <returns>The file.</returns>
-    public static string OpenPart(Guid store, PartRole role, OsdPart part) =>
-        PartitionDevices.MakeFile(DeviceOf(store, role), part.Open());
+    public static string OpenPart(Guid store, PartRole role, OsdPart part, Func<IReadOnlyList<byte[]>> passphrases) =>
+        PartitionDevices.MakeFile(DeviceOf(store, role), part.Open(passphrases));
+
+    /// <summary>As root: opens the containers of an OSD, so that <see cref="Attach"/> needs no key.</summary>
+    public static void Unlock(Guid store, Func<IReadOnlyList<byte[]>> passphrases)
+    {
+        foreach (OsdPart part in DiskSurvey.Search(store).PartsOf(store).All)
+        {
+            part.Open(passphrases);
+        }
+    }
 
     /// <summary>Makes sure that the folder's links lead to the OSD's devices and database, whatever the disks are
     /// called today.</summary>
@@ -182,7 +192,9 @@ public static class OsdDisk
             RequireAllRead(survey, name);
         }
 
-        OpenPart(store, PartRole.Data, parts.Data ?? throw Missing(folder));
+        Func<IReadOnlyList<byte[]>> passphrases = OsdKeys.Of(folder, store);
+        OsdKeys.Mark(folder, parts);
+        OpenPart(store, PartRole.Data, parts.Data ?? throw Missing(folder), passphrases);
         string device = OpenPart(
             store,
             PartRole.Database,
@@ -190,11 +202,12 @@ public static class OsdDisk
                 ?? throw new OperatorException(
                     $"no disk of this machine holds the database of {name} ({store}). Connect its fast device; if "
                         + "that is dead, run 'storage osd replace-fast --device /dev/NEW'."
-                )
+                ),
+            passphrases
         );
         if (parts.Journal is not null)
         {
-            OpenPart(store, PartRole.Journal, parts.Journal);
+            OpenPart(store, PartRole.Journal, parts.Journal, passphrases);
         }
 
         DatabaseVolume.Mount(device, Disk.At(device)!.Number, DatabaseVolume.FolderOf(store));
@@ -204,11 +217,13 @@ public static class OsdDisk
     }
 
     /// <summary>Lets the disks of a stopped OSD go, so that they can be taken out.</summary>
-    public static void Detach(string folder)
+    /// <param name="folder">The OSD's folder.</param>
+    /// <param name="locks">Whether its encrypted containers are closed too.</param>
+    public static void Detach(string folder, bool locks = true)
     {
         if (Environment.IsPrivilegedProcess && IdOf(folder) is { } store)
         {
-            Release(store);
+            Release(store, locks);
             Revoke(folder);
         }
     }
@@ -235,11 +250,19 @@ public static class OsdDisk
         return false;
     }
 
-    /// <inheritdoc cref="Detach"/>
-    public static void Release(Guid store)
+    /// <summary>Lets the disks of a stopped OSD go, and closes its containers.</summary>
+    public static void Release(Guid store) => Release(store, locks: true);
+
+    private static void Release(Guid store, bool locks)
     {
         DatabaseVolume.Unmount(DatabaseVolume.FolderOf(store));
-        if (!Directory.Exists($"{Granted}/{store}"))
+        bool isGivenUp = !Directory.Exists($"{Granted}/{store}");
+        if (locks)
+        {
+            CryptDevices.Close(store, whenFree: isGivenUp);
+        }
+
+        if (isGivenUp)
         {
             return;
         }
@@ -278,6 +301,11 @@ public static class OsdDisk
         if (disk.Table is not { } table || !table.Partitions.Any(goes))
         {
             return;
+        }
+
+        foreach (Partition partition in table.Partitions.Where(goes))
+        {
+            CryptDevices.Destroy(disk.Disk, partition);
         }
 
         if (table.Partitions.All(goes))

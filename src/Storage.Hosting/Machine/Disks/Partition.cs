@@ -32,6 +32,7 @@ public sealed record Partition(int Number, long Start, long Bytes, Guid Type, Gu
     public const int LastGeneration = 999;
 
     private const int ClusterPrefix = 8;
+    private const string EncryptedFlag = "GUID:48";
 
     private static readonly Guid[] s_types =
     [
@@ -40,8 +41,14 @@ public sealed record Partition(int Number, long Start, long Bytes, Guid Type, Gu
         new("e3b1c5a4-7d52-4c6e-9f08-5354d0da7a03"),
     ];
 
-    /// <summary>Its flags, as sfdisk writes them; OSDs set none.</summary>
+    /// <summary>Its flags, as sfdisk writes them; OSDs set only that of <see cref="IsEncrypted"/>.</summary>
     public string Attributes { get; init; } = "";
+
+    /// <summary>Whether an OSD's partition is a LUKS2 container, which bit 48 of its flags says.</summary>
+    public bool IsEncrypted => Role is not null && Attributes.Split(' ').Contains(EncryptedFlag);
+
+    /// <summary>The bytes that the OSD can use.</summary>
+    public long ContentBytes => Bytes - (IsEncrypted ? CryptDevices.HeaderBytes : 0);
 
     /// <summary>The offset of the first byte behind it.</summary>
     public long End => Start + Bytes;
@@ -65,6 +72,9 @@ public sealed record Partition(int Number, long Start, long Bytes, Guid Type, Gu
             new Guid(cluster.ToString()[..ClusterPrefix] + Guid.NewGuid().ToString()[ClusterPrefix..]),
             NameOf(store, generation)
         );
+
+    /// <summary>The same entry, for a container or for plain content.</summary>
+    public Partition WithEncryption(bool isEncrypted) => this with { Attributes = isEncrypted ? EncryptedFlag : "" };
 
     /// <summary>Whether its id begins with the same 8 digits as the cluster's.</summary>
     public bool IsOfCluster(Guid cluster) => Id.ToString()[..ClusterPrefix] == cluster.ToString()[..ClusterPrefix];

@@ -18,9 +18,9 @@ public static class PartitionDevices
     // udev does not settle for minutes while any device of the machine hangs.
     private static volatile bool s_isUdevStuck;
 
-    /// <summary>Whether a device is a loop device that stands in for a partition.</summary>
+    /// <summary>Whether a device stands in for an OSD's partition: a loop device, or an open container.</summary>
     internal static bool IsStandIn(Disk disk) =>
-        disk.BackingFile?.Contains(LoopFolder, StringComparison.Ordinal) == true;
+        disk.BackingFile?.Contains(LoopFolder, StringComparison.Ordinal) == true || CryptDevices.IsContent(disk);
 
     /// <summary>The device of a partition, made now if there is none.</summary>
     /// <returns>Its MAJOR:MINOR.</returns>
@@ -175,6 +175,7 @@ public static class PartitionDevices
         {
             if (!staying.Any(one => one.Id == old.Id && one.Bytes == old.Bytes))
             {
+                CryptDevices.Close(old);
                 CloseLoop(disk, old);
             }
         }

@@ -36,6 +36,11 @@ internal sealed class ConfigVerb(MapLeader leader)
             );
         }
 
+        if (Cluster.DiskEncryption.IsKey($"{section}/{request.Key}"))
+        {
+            throw new RefusedException(RefusalReason.InvalidRequest, "this tells of the OSD's disk, and is no setting");
+        }
+
         // One that is set already may always be removed.
         if (request.HasValue && KnownSettings.Judge(section, request.Key) is { } unknown)
         {

@@ -40,15 +40,38 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
                     if (draft.Osds.FirstOrDefault(osd => osd.Uuid == uuid) is { } known)
                     {
                         given = known.Id.Value;
-                        return request.HasOsd && request.Osd != given
-                            ? change.Refuse(RefusalReason.AlreadyExists, $"disk {uuid} is {known.Id} already")
-                            : Verdict.NoChange;
+                        if (request.HasOsd && request.Osd != given)
+                        {
+                            return change.Refuse(RefusalReason.AlreadyExists, $"disk {uuid} is {known.Id} already");
+                        }
+
+                        // A replacement that was interrupted may be repeated with encryption.
+                        var ring = new Disks.DiskKeyRing(draft.Private.Records);
+                        if (
+                            !request.Encrypted
+                            || ring.Keys.Count == 0
+                            || draft.GetConfiguration(DiskEncryption.KeyOf(known.Id)) is not null
+                        )
+                        {
+                            return Verdict.NoChange;
+                        }
+
+                        ring.Mark(draft, known.Id, isEncrypted: true);
+                        return Verdict.Drafted;
+                    }
+
+                    if (request.Encrypted && new Disks.DiskKeyRing(draft.Private.Records).Keys.Count == 0)
+                    {
+                        return change.Refuse(
+                            RefusalReason.NotAllowedNow,
+                            "the monitors have no key for encrypted disks"
+                        );
                     }
 
                     if (request.Replace)
                     {
                         given = request.HasOsd ? request.Osd : -1;
-                        return ReplaceDisk(draft, change, new OsdId(given), uuid, request.Confirmed);
+                        return ReplaceDisk(draft, change, new OsdId(given), uuid, request);
                     }
 
                     int id = request.HasOsd
@@ -103,6 +126,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
                             AutoOut = true,
                         }
                     );
+                    new Disks.DiskKeyRing(draft.Private.Records).Mark(draft, new OsdId(id), request.Encrypted);
                     draft.Log(EventLevel.Info, draft.Author, $"osd.{id} created for disk {uuid}");
                     return Verdict.Drafted;
                 },
@@ -121,7 +145,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
     }
 
     // The new disk knows that it was in no interval so far, so no PG takes its emptiness for the truth.
-    private Verdict ReplaceDisk(MapDraft draft, MapChange change, OsdId id, Guid disk, bool confirmed)
+    private Verdict ReplaceDisk(MapDraft draft, MapChange change, OsdId id, Guid disk, OsdCreateRequest request)
     {
         if (change.FindOsd(draft, id) is not { } osd)
         {
@@ -142,7 +166,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
             leader.Statistics.Views(draft.Base, clock(), leader.Policy.StaleAfter),
             osd
         );
-        if (!verdict.Safe && !confirmed)
+        if (!verdict.Safe && !request.Confirmed)
         {
             return change.Refuse(
                 RefusalReason.NotAllowedNow,
@@ -151,6 +175,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
         }
 
         draft.Set(osd with { Uuid = disk });
+        new Disks.DiskKeyRing(draft.Private.Records).Mark(draft, id, request.Encrypted);
         draft.Log(EventLevel.Warn, draft.Author, $"{id} has disk {disk} in place of {osd.Uuid}");
         return Verdict.Drafted;
     }

@@ -51,6 +51,13 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
             return await BeginReplacementAsync(owned, who, cancellation);
         }
 
+        // The leader's randomness is a seeded one, as all of a core's.
+        if (request.Method == "DiskKeyCreate")
+        {
+            byte[] key = RandomNumberGenerator.GetBytes(DiskEncryption.KeyBytes);
+            owned = owned with { Body = new DiskKeyCreateRequest { DiskKey = ByteString.CopyFrom(key) }.ToByteArray() };
+        }
+
         // Before the leader changes anything, so that the caller turns to a monitor that has the key.
         Authority? authority = signs ? FindAuthority(daemon.Map?.Security.Authority) : null;
         ReadOnlyMemory<byte> reply = await daemon.HandleGuardedAsync(owned, who, cancellation);

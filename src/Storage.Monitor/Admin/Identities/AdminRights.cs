@@ -63,12 +63,24 @@ internal static class AdminRights
             or "NetworkSet"
             or "TokenCreate"
             or "TokenRemove"
+            or "DiskKeyConfirm"
+            or "NodeDrain"
+            or "NodesReaddress"
             or "MonAdd"
             or "MonRemove" => rights.IsAdmin,
             "NodeProbe" => rights.IsNode && NodeProbeRequest.Parser.ParseFrom(request).Name == who.Name,
             "DaemonCertify" => rights.IsNode && IsNewestOf(DaemonCertifyRequest.Parser.ParseFrom(request).Node),
             "OsdCreate" or "OsdOut" or "OsdIn" or "OsdReweight" or "OsdPurge" or "OsdMove" or "OsdSetDevice" => operates
                 || rights.IsNode,
+            "DiskKeyCreate" => rights.IsAdmin || rights.IsNode,
+            "DiskKeyGet" => who != Principal.Anybody
+                && (rights.IsAdmin || (rights.IsNode && DiskKeyGetRequest.Parser.ParseFrom(request).Store.Length > 0)),
+            "MaintenanceEnter" => operates
+                || (
+                    MaintenanceEnterRequest.Parser.ParseFrom(request) is { LowerMinSize: false } enter
+                    && IsNode(enter.Name)
+                ),
+            "MaintenanceExit" => operates || IsNode(MaintenanceExitRequest.Parser.ParseFrom(request).Name),
             "PoolSnapshotCreate" => PoolSnapshotCreateRequest.Parser.ParseFrom(request) is var create
                 && (Writes(create.PoolId) || tenant.Allow(create)),
             "PoolSnapshotPublish" => PoolSnapshotPublishRequest.Parser.ParseFrom(request) is var publish
@@ -96,6 +108,8 @@ internal static class AdminRights
         // A key that is being replaced may have been stolen.
         bool IsNewestOf(string name) =>
             name == who.Name && map.Security.Entities.GetValueOrDefault(name)?.Keys[0] == who.Key;
+
+        bool IsNode(string host) => rights.IsNode && who.Name == Entity.NodePrefix + host;
 
         bool Writes(long id) => operates || WritesData(id);
 

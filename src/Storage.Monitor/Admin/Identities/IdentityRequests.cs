@@ -119,6 +119,19 @@ internal static class IdentityRequests
                 $"a cluster has at most {MostEntities} identities"
             );
 
+    /// <summary>The state in which entities have other addresses. They need certificates with those, and renew theirs
+    /// once the map says that half life is over.</summary>
+    public static ClusterSecurity Readdress(
+        this MapDraft draft,
+        ClusterSecurity security,
+        IEnumerable<Entity> entities,
+        IReadOnlyList<string> addresses
+    ) => entities.Aggregate(security, (sum, entity) =>
+        {
+            long due = draft.UnixMilliseconds + (long)(entity.Lifetime.TotalMilliseconds / 2);
+            return sum.With(entity with { Addresses = addresses, Expires = Math.Min(entity.Expires, due) });
+        });
+
     /// <summary>The <see cref="Entity.Created"/> of an entity that is made or changed now. A machine that joins again
     /// under its name is the same node, so nodes have none.</summary>
     public static Epoch CreationOf(this MapDraft draft, Entity entity) =>

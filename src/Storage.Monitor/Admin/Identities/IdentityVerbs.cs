@@ -108,14 +108,10 @@ internal sealed class IdentityVerbs(MapLeader leader)
             return (next, "");
         }
 
-        // Its daemons need certificates with the new addresses. They renew once the map says that half life is over.
-        foreach (Entity daemon in draft.Security.DaemonsOf(entity.Name))
-        {
-            long due = draft.UnixMilliseconds + (long)(daemon.Lifetime.TotalMilliseconds / 2);
-            next = next.With(daemon with { Addresses = entity.Addresses, Expires = Math.Min(daemon.Expires, due) });
-        }
-
-        return (next, $"{entity.Name} is at {string.Join(", ", entity.Addresses)} now");
+        return (
+            draft.Readdress(next, draft.Security.DaemonsOf(entity.Name), entity.Addresses),
+            $"{entity.Name} is at {string.Join(", ", entity.Addresses)} now"
+        );
     }
 
     private static (ClusterSecurity, string) Rotate(MapDraft draft, AuthKeyRequest request)

@@ -1,11 +1,13 @@
 using Storage.Cluster;
 using Storage.Monitor.Disks;
+using Storage.Monitor.Maintenance;
 using Storage.Monitor.Sickness;
 
 namespace Storage.Monitor.Status;
 
-/// <summary>Explains why daemons are absent or sick. Each daemon gets the first reason that fits: a dead rack or host,
-/// a check that says why, a sick disk or link, a fast device, or nothing but its own absence.</summary>
+/// <summary>Explains why daemons are absent or sick. Each daemon gets the first reason that fits: its host's
+/// maintenance, a dead rack or host, a check that says why, a sick disk or link, a fast device, or nothing but its own
+/// absence.</summary>
 internal sealed class DaemonCauses(
     ClusterMap map,
     ClusterStatistics statistics,
@@ -26,12 +28,22 @@ internal sealed class DaemonCauses(
 
     private readonly List<PlacedDaemon> _left = [.. places.All];
     private readonly List<Cause> _causes = [];
+    private readonly (SharedDevice Device, OsdId[] Users)[] _lostDevices =
+    [
+        .. SharedDeviceHealth.FindLostFastDevices(map),
+    ];
 
     public List<Cause> Find()
     {
         if (findings[HealthCodes.MonStateOld] is { } old)
         {
             ByCheck(old, Take(daemon => daemon is { Osd: not null, Absence: not null }));
+        }
+
+        foreach ((string host, long since) in HostMaintenance.HostsOf(map))
+        {
+            HashSet<string> names = [.. HostDaemons.Of(map, host).Names];
+            ByMaintenance(host, since, Take(daemon => daemon.Absence is not null && names.Contains(daemon.Name)));
         }
 
         foreach (IGrouping<(string Type, string Name)?, PlacedDaemon> dead in TakeBy(places.FindDeadPlace))
@@ -53,7 +65,7 @@ internal sealed class DaemonCauses(
             BySickness([.. sick]);
         }
 
-        foreach ((SharedDevice device, OsdId[] users) in SharedDeviceHealth.FindLostFastDevices(map))
+        foreach ((SharedDevice device, OsdId[] users) in _lostDevices)
         {
             if (Take(daemon => daemon is { Osd: { } osd } && users.Contains(osd.Id)) is [_, ..] daemons)
             {
@@ -127,7 +139,23 @@ internal sealed class DaemonCauses(
                     + $"{MarkOut(daemons)}",
             daemons
         );
-        if (SharedDeviceHealth.FindLostFastDevices(map).Any(lost => lost.Users.Any(cause.Osds.Contains)))
+        ExplainFastDevices(cause);
+    }
+
+    private void ByMaintenance(string host, long since, PlacedDaemon[] daemons) =>
+        ExplainFastDevices(
+            Add(
+                MaintenanceHealth.CausePrefix + host,
+                $"{host} is in maintenance since {text.Time(since)}",
+                MaintenanceHealth.NextStep(host),
+                daemons,
+                findings[HealthCodes.HostMaintenance]
+            )
+        );
+
+    private void ExplainFastDevices(Cause cause)
+    {
+        if (_lostDevices.Any(lost => lost.Users.Any(cause.Osds.Contains)))
         {
             cause.Explains(findings[HealthCodes.FastDeviceDown]);
         }

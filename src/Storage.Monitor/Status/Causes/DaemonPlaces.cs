@@ -92,7 +92,7 @@ internal sealed class DaemonPlaces
     /// <summary>The OSDs, then the monitors, then the gateways.</summary>
     public IReadOnlyList<PlacedDaemon> All { get; }
 
-    public string? HostOf(OsdId osd) => _domains.LocationOf(osd).FirstOrDefault(step => step.Type == "host").Name;
+    public string? HostOf(OsdId osd) => _domains.HostOf(osd);
 
     /// <summary>The largest rack or site around a daemon whose hosts are all silent, or else its host if that has
     /// several daemons and all are absent. One daemon alone says nothing of its host.</summary>

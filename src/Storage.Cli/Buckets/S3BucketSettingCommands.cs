@@ -1,0 +1,125 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Contracts;
+
+namespace Storage.Cli.Buckets;
+
+/// <summary>The commands by which an operator sets what a bucket's owner would set with a client of S3.</summary>
+internal static class S3BucketSettingCommands
+{
+    private static readonly Argument<string> s_bucket = new("BUCKET") { Description = "The bucket." };
+
+    public static Verb Versioning()
+    {
+        var state = new Argument<string>("STATE") { Description = "'enabled' or 'suspended'." };
+        return new Verb(
+            "versioning",
+            "Says whether a bucket keeps the versions of objects that are replaced or removed.",
+            "storage s3 bucket versioning photos enabled"
+        )
+        {
+            s_bucket,
+            state,
+        }.Does(
+            (run, cancellation) =>
+                SendAsync(run, new() { Versioning = run.Get(state) }, $"versioning is {run.Get(state)}", cancellation)
+        );
+    }
+
+    public static Verb Policy()
+    {
+        var policy = new Argument<string>("POLICY")
+        {
+            Description = "JSON, a file that holds it, - for standard input, or 'none'.",
+        };
+        return new Verb(
+            "policy",
+            "Replaces or removes a bucket's policy, which may give others its objects.",
+            "storage s3 bucket policy photos policy.json"
+        )
+        {
+            s_bucket,
+            policy,
+        }.Does(
+            (run, cancellation) =>
+            {
+                string? text = run.Get(policy).Trim() switch
+                {
+                    "none" => null,
+                    ['{', ..] json => json,
+                    var file => UserText.Decode(UserText.ReadFileOrInput(file, 1 << 20)),
+                };
+                return text is ""
+                    ? throw new OperatorException("the policy is empty; give 'none' to remove it.")
+                    : SendAsync(
+                        run,
+                        new() { Policy = text ?? "" },
+                        text is null ? "no policy" : "policy set",
+                        cancellation
+                    );
+            }
+        );
+    }
+
+    public static Verb Lifecycle()
+    {
+        var id = new Argument<string>("RULE") { Description = "The rule's ID." };
+        var prefix = new Option<string?>("--prefix") { Description = "Only for the keys that begin so." };
+        Option<int?> expire = Days("--expire-days", "Objects expire so long after their upload."),
+            versions = Days("--old-version-days", "Versions are removed so long after they were replaced."),
+            uploads = Days("--upload-days", "Unfinished uploads are removed so long after their beginning.");
+        var remove = new Option<bool>("--remove") { Description = "Remove the rule." };
+        var replace = new Option<bool>("--replace") { Description = "Replace all of a rule that has this ID." };
+        return new Verb(
+            "lifecycle",
+            "Sets or removes one lifecycle rule. A rule also removes what the bucket holds already.",
+            "storage s3 bucket lifecycle logs old --prefix 2025/ --expire-days 90"
+        )
+        {
+            s_bucket,
+            id,
+            prefix,
+            expire,
+            versions,
+            uploads,
+            replace,
+            remove,
+        }.Does(
+            (run, cancellation) =>
+            {
+                var rule = Services.BucketRules.Of(
+                    run.Get(id),
+                    run.Get(prefix),
+                    run.Get(expire),
+                    run.Get(versions),
+                    run.Get(uploads)
+                );
+                return run.Get(remove)
+                    ? SendAsync(run, new() { RemoveRule = rule.Id }, $"no rule {rule.Id}", cancellation)
+                    : SendAsync(
+                        run,
+                        new() { Rule = rule, Replace = run.Get(replace) },
+                        $"rule {rule.Id} holds for {Services.BucketRules.ScopeOf(rule)}",
+                        cancellation
+                    );
+            }
+        );
+
+        static Option<int?> Days(string name, string meaning) => new(name) { Description = meaning, HelpName = "DAYS" };
+    }
+
+    private static async Task SendAsync(
+        Invocation run,
+        ConfigureBucketRequest request,
+        string done,
+        CancellationToken cancellation
+    )
+    {
+        request.Bucket = run.Get(s_bucket);
+        BucketChange change = await run.CallAsync(
+            (services, caller) => services.Buckets.ConfigureAsync(request, caller, cancellation),
+            cancellation
+        );
+        run.Print(change, $"bucket {change.Bucket}: {done}");
+    }
+}

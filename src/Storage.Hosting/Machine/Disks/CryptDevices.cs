@@ -1,0 +1,156 @@
+using Storage.Coding;
+
+namespace Storage.Machine.Disks;
+
+/// <summary>Makes, opens and closes the LUKS2 containers of an OSD's partitions, through <c>cryptsetup</c>. For root
+/// only.</summary>
+public static class CryptDevices
+{
+    /// <summary>What a container's header takes at the start of its partition.</summary>
+    public const long HeaderBytes = PartitionTable.Grain;
+
+    private const string Prefix = "storage-crypt-";
+    private const string Tool = "cryptsetup";
+    private const int WrongPassphrase = 2;
+
+    // The passphrase is as hard to guess as the key itself, so deriving the key need not be slow.
+    private static readonly string[] s_derivation = ["--pbkdf=pbkdf2", "--pbkdf-force-iterations=1000"];
+
+    /// <summary>Refuses a machine that could not open a container.</summary>
+    /// <exception cref="OperatorException">It lacks the program or the kernel's part.</exception>
+    public static void Require()
+    {
+        if (SystemTool.Locate(Tool) == Tool || SystemTool.Locate("dmsetup") == "dmsetup")
+        {
+            throw new OperatorException("encrypted disks need the Debian packages cryptsetup-bin and dmsetup.");
+        }
+
+        const string Module = "/sys/module/dm_crypt";
+        if (!Directory.Exists(Module) && SystemTool.Locate("modprobe") != "modprobe")
+        {
+            _ = SystemTool.TryRun("modprobe", "dm_crypt");
+        }
+
+        if (!Directory.Exists(Module))
+        {
+            throw new OperatorException("encrypted disks need the kernel's module dm_crypt, which cannot be loaded.");
+        }
+    }
+
+    /// <summary>Makes an empty container, whatever the partition holds.</summary>
+    /// <param name="disk">The disk.</param>
+    /// <param name="partition">One that <see cref="Partition.IsEncrypted"/>.</param>
+    /// <param name="passphrase">Opens it.</param>
+    public static void Format(Disk disk, Partition partition, byte[] passphrase)
+    {
+        Close(partition);
+        string file = FileOf(partition, PartitionDevices.Open(disk, partition)),
+            text = Convert.ToHexStringLower(passphrase);
+        SystemTool.RunWithInput(
+            text + "\n",
+            Tool,
+            [
+                "luksFormat",
+                "--batch-mode",
+                "--type=luks2",
+                "--cipher=aes-xts-plain64",
+                "--key-size=512",
+                "--sector-size=4096",
+                "--luks2-metadata-size=16k",
+                "--luks2-keyslots-size=992k",
+                $"--offset={HeaderBytes / 512}",
+                .. s_derivation,
+                file,
+            ]
+        );
+
+        // LUKS2 has its metadata twice but each key slot once, so one bad sector would cost the whole OSD.
+        SystemTool.RunWithInput($"{text}\n{text}\n", Tool, ["luksAddKey", "--batch-mode", .. s_derivation, file]);
+    }
+
+    /// <summary>The device with a partition's content: the partition's own, or that of its container, which is opened
+    /// now if need be.</summary>
+    /// <param name="disk">The disk.</param>
+    /// <param name="partition">An OSD's partition.</param>
+    /// <param name="passphrases">Gives those that may open it; called only if it is closed.</param>
+    /// <returns>Its MAJOR:MINOR.</returns>
+    /// <exception cref="OperatorException">No passphrase opens it.</exception>
+    public static string OpenContent(Disk disk, Partition partition, Func<IReadOnlyList<byte[]>> passphrases)
+    {
+        string number = PartitionDevices.Open(disk, partition);
+        if (!partition.IsEncrypted)
+        {
+            return number;
+        }
+
+        // The name differs when the disk has been connected anew, since the old device then leads nowhere.
+        string name = $"{PrefixOf(partition)}{number.Replace(':', '.')}.{disk.Sequence}";
+        if (Find(name) is { } open)
+        {
+            return open.Number;
+        }
+
+        Require();
+        foreach (byte[] passphrase in passphrases())
+        {
+            SystemTool.RunWithInput(
+                Convert.ToHexStringLower(passphrase) + "\n",
+                Tool,
+                ["open", "--type=luks2", "--allow-discards", FileOf(partition, number), name],
+                mostExitCode: WrongPassphrase
+            );
+            if (Find(name) is { } opened)
+            {
+                return opened.Number;
+            }
+        }
+
+        throw new OperatorException(
+            $"no key opens partition {partition.Number} of {disk.Path}. If the monitors were rebuilt, run 'storage osd "
+                + "unlock --export FILE'; if its header is damaged, replace the OSD."
+        );
+    }
+
+    /// <summary>Whether a device shows the content of an OSD's container.</summary>
+    internal static bool IsContent(Disk disk) => disk.MapperName?.StartsWith(Prefix, StringComparison.Ordinal) == true;
+
+    /// <summary>Closes a partition's container, if it is open.</summary>
+    /// <exception cref="OperatorException">It is in use.</exception>
+    internal static void Close(Partition partition) => CloseAll(partition.IsEncrypted ? PrefixOf(partition) : null);
+
+    /// <summary>Closes all containers of an OSD.</summary>
+    /// <param name="store">Its uuid.</param>
+    /// <param name="whenFree">Leaves it to the kernel to close one that is in use, as on a disk that hangs.</param>
+    /// <exception cref="OperatorException">One is in use.</exception>
+    internal static void Close(Guid store, bool whenFree) => CloseAll($"{Prefix}{store:N}-", whenFree);
+
+    /// <summary>Makes an encrypted partition unreadable for good, also with its key. Others stay as they are.</summary>
+    internal static void Destroy(Disk disk, Partition partition)
+    {
+        if (partition.IsEncrypted)
+        {
+            Close(partition);
+            ObjectStore.Device.RawDisk.Wipe(FileOf(partition, PartitionDevices.Open(disk, partition)));
+        }
+    }
+
+    private static string PrefixOf(Partition partition) =>
+        $"{Prefix}{partition.Store:N}-{partition.Id.ToString("N")[^12..]}-";
+
+    private static string FileOf(Partition partition, string number) =>
+        PartitionDevices.MakeFile($"{PartitionDevices.Folder}/containers/{partition.Id}", number);
+
+    private static Disk? Find(string name) => Disk.Mapped().FirstOrDefault(disk => disk.MapperName == name);
+
+    private static void CloseAll(string? prefix, bool whenFree = false)
+    {
+        foreach (string? name in prefix is null ? [] : Disk.Mapped().Select(disk => disk.MapperName))
+        {
+            if (name?.StartsWith(prefix!, StringComparison.Ordinal) == true)
+            {
+                // 'cryptsetup close' would read the header first, and so wait for a disk that hangs.
+                SystemTool.Run("dmsetup", "remove", whenFree ? "--deferred" : "--retry", name);
+            }
+        }
+    }
+}

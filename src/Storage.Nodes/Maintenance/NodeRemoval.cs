@@ -1,0 +1,156 @@
+using Grpc.Core;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting.Configuration;
+using Storage.Nodes.Administration;
+using Storage.Nodes.Osds;
+using Storage.Rpc.Admin;
+
+namespace Storage.Nodes.Maintenance;
+
+/// <summary><c>node rm</c>: moves a host's data to the others, stops its daemons, and takes all of it out of the map.
+/// The host may be dead. Each step can be repeated, and its disks are left as they are.</summary>
+/// <param name="cluster">The folder of the machine that the command runs on.</param>
+/// <param name="admin">The monitors.</param>
+/// <param name="report">Told each step.</param>
+/// <param name="cancellation">Gives up.</param>
+public sealed class NodeRemoval(
+    ClusterFile cluster,
+    AdminClient admin,
+    Action<string> report,
+    CancellationToken cancellation
+)
+{
+    // From here on, OSDs take no moved data by default.
+    private const double FullestShare = 0.9;
+
+    /// <summary>Removes a host.</summary>
+    /// <exception cref="RpcException">The pools cannot do without it.</exception>
+    /// <exception cref="OperatorException">Guests depend on it, or its data does not move.</exception>
+    public async Task RunAsync(string host, GuestCheck guests)
+    {
+        ClusterMap map = await StateExport.ReadMapAsync(admin, cancellation);
+        await RefuseNeededAsync(map, host);
+        await RequireRoomAsync(map, host);
+        await guests.RequireOtherPathsAsync(map, host, cancellation);
+        if (
+            await admin.NodeDrainAsync(new() { Name = host }, cancellationToken: cancellation) is
+            { Changed: true } drain
+        )
+        {
+            report(drain.Message);
+        }
+
+        var osds = new OsdIdsRequest { Osds = { HostDaemons.Of(map, host).Osds.Select(osd => osd.Id.Value) } };
+        await AwaitDrainedAsync(host, osds);
+
+        // Guests may have come during the hours of the drain.
+        map = await StateExport.ReadMapAsync(admin, cancellation);
+        await guests.RequireOtherPathsAsync(map, host, cancellation);
+        await RemoveDaemonsAsync(map, HostDaemons.Of(map, host));
+        await admin.MaintenanceExitAsync(new() { Name = host, Now = true }, cancellationToken: cancellation);
+        if (map.Security.Entities.ContainsKey(Entity.NodePrefix + host))
+        {
+            await admin.AuthRemoveAsync(new() { Name = Entity.NodePrefix + host }, cancellationToken: cancellation);
+        }
+
+        if (map.Crush.TryGetItemId(host, out _))
+        {
+            await admin.CrushEditAsync(new() { RemoveItem = host }, cancellationToken: cancellation);
+        }
+
+        await cluster.FollowMonitorsAsync(admin, cancellation);
+    }
+
+    private async Task RefuseNeededAsync(ClusterMap map, string host)
+    {
+        DaemonStopper.RefuseSingleProcess(cluster);
+        if (NodeMaintenance.IsThisMachine(cluster, host))
+        {
+            throw new OperatorException($"{host} is this machine. Run this on another node that has a monitor.");
+        }
+
+        string[] leaving = [.. HostDaemons.Of(map, host).Monitors.Select(monitor => monitor.Name)];
+        MonStatusReply status = await admin.MonStatusAsync(new(), cancellationToken: cancellation);
+        if (leaving.Length > 0 && 2 * status.Quorum.Except(leaving).Count() <= map.Monitors.Count - leaving.Length)
+        {
+            throw new OperatorException(
+                $"the other monitors would have no quorum without {host}. Start those that are down, or give another "
+                    + "node a monitor first."
+            );
+        }
+    }
+
+    // A drain that has begun goes on, so that the command can be repeated.
+    private async Task RequireRoomAsync(ClusterMap map, string host)
+    {
+        if (!HostDaemons.Of(map, host).Osds.Any(osd => osd.IsIn && map.Crush.GetDeviceWeight(osd.Id.Value) > 0))
+        {
+            return;
+        }
+
+        var request = new Contracts.RehearseRequest { Change = $"drain host {host}" };
+        Contracts.OsdFill? fullest = Services
+            .Forecast.Make(await Services.ClusterFigureReader.ReadAsync(admin, cancellation), request)
+            .Result.FullestAtEnd;
+        if (fullest is { Share: > FullestShare } && fullest.Share > fullest.ShareNow)
+        {
+            throw new OperatorException(
+                $"without {host}, osd.{fullest.Osd} would be {Amount.Share(fullest.Share)} full. Nothing was changed. "
+                    + $"Add disks or remove data first; 'storage rehearse drain host {host}' has the figures."
+            );
+        }
+    }
+
+    private async Task AwaitDrainedAsync(string host, OsdIdsRequest osds)
+    {
+        if (osds.Osds.Count == 0)
+        {
+            return;
+        }
+
+        await admin.OsdOutAsync(osds, cancellationToken: cancellation);
+        await Polling.UntilAsync(
+            async () =>
+                await RecoveryProgress.FindUncleanAsync(admin, cancellation) is { } left ? $"draining {host}: {left}"
+                : await admin.OsdSafeToDestroyAsync(osds, cancellationToken: cancellation) is { Safe: false } verdict
+                    ? verdict.Summary
+                : null,
+            NodeOsds.Standstill,
+            report,
+            cancellation
+        );
+    }
+
+    private async Task RemoveDaemonsAsync(ClusterMap map, HostDaemons daemons)
+    {
+        using var stopper = new DaemonStopper(cluster, admin, report, cancellation);
+        await stopper.StopGatewaysAsync(daemons.Gateways);
+        await stopper.StopOsdsAsync(daemons.Osds);
+        foreach (GatewayRecord gateway in daemons.Gateways)
+        {
+            await admin.GatewayRemoveAsync(new() { Name = gateway.Name }, cancellationToken: cancellation);
+        }
+
+        foreach (Cluster.OsdInfo osd in daemons.Osds)
+        {
+            await Polling.WhenAllowedAsync(
+                () => admin.OsdPurgeAsync(new() { Osd = osd.Id.Value }, cancellationToken: cancellation),
+                cancellation
+            );
+        }
+
+        foreach (Cluster.MonitorInfo monitor in daemons.Monitors)
+        {
+            await admin.MonRemoveAsync(new() { Name = monitor.Name }, cancellationToken: cancellation);
+        }
+
+        if (map.Monitors.Count - daemons.Monitors.Count is var left && daemons.Monitors.Count > 0 && left % 2 == 0)
+        {
+            report(
+                $"{left} monitors are left, which survive no more failures than {left - 1}. Give another node one: "
+                    + "'storage auth caps node.NAME --allow monitor', then 'storage join' there"
+            );
+        }
+    }
+}

@@ -1,0 +1,165 @@
+using Grpc.Core;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting.Configuration;
+using Storage.Nodes.Osds;
+using Storage.Rpc.Admin;
+using Storage.Security;
+
+namespace Storage.Nodes.Maintenance;
+
+/// <summary><c>cluster readdress</c>: tells one machine where all nodes are now. The monitors find each other by that,
+/// and the command that first meets a quorum has the map changed. So the machines may run it in any order, and again.
+/// </summary>
+/// <param name="cluster">The folder of a node or of a client.</param>
+/// <param name="report">Told each step.</param>
+/// <param name="cancellation">Gives up.</param>
+public sealed class Readdressing(ClusterFile cluster, Action<string> report, CancellationToken cancellation)
+{
+    // Long enough for an election, and for the monitors that run already to dial this one again.
+    private static readonly AdminClientOptions s_election = new() { Timeout = TimeSpan.FromSeconds(30) };
+
+    private readonly NodeDaemons _daemons = new(cluster.Folder, report);
+
+    /// <summary>Reads words of the form <c>NODE=ADDRESS</c>.</summary>
+    /// <returns>The IP addresses by the nodes' names.</returns>
+    /// <exception cref="OperatorException">A word has another form, or a node stands twice.</exception>
+    public static Dictionary<string, string> Parse(IEnumerable<string> words)
+    {
+        var addresses = new Dictionary<string, string>();
+        foreach (string word in words)
+        {
+            if (
+                word.Split('=') is not [{ Length: > 0 } node, { Length: > 0 } address]
+                || !addresses.TryAdd(node, NodeNetwork.Resolve(address).ToString())
+            )
+            {
+                throw new OperatorException($"'{word}': write NODE=ADDRESS once for each node, as in host1=10.2.0.11.");
+            }
+        }
+
+        return addresses;
+    }
+
+    /// <summary>Gives this machine the addresses, and starts its daemons if it is a node.</summary>
+    /// <param name="addresses">Those of the nodes that have moved.</param>
+    /// <param name="bind">Where this node listens, if not at its address; null to keep the kind that it has.</param>
+    /// <returns>False if a node has found no quorum yet.</returns>
+    public async Task<bool> RunAsync(Dictionary<string, string> addresses, string? bind)
+    {
+        if (NodeFile.TryRead(cluster.Folder) is not { } before)
+        {
+            NoteMonitors(addresses);
+            return true;
+        }
+
+        if (
+            bind is null
+            && addresses.TryGetValue(before.Name, out string? own)
+            && Hosting.ListenAddresses.IsMissing(own)
+        )
+        {
+            throw new OperatorException(
+                $"this machine does not have the address {own} yet ('ip address' lists them). Give it that first; "
+                    + "behind NAT, give its inner address with --bind."
+            );
+        }
+
+        bind ??= before.Bind is "0.0.0.0" or "::" ? before.Bind : null;
+        NodeFile node = new NodeRequest(
+            cluster.Folder,
+            addresses.GetValueOrDefault(before.Name),
+            bind,
+            null,
+            null,
+            [],
+            [],
+            cluster.FaultInjection
+        ).Plan(() => before.Address);
+        using IDisposable alone = await _daemons.HoldAsync(cancellation);
+        if (
+            (node.Address, node.Bind) != (before.Address, before.Bind)
+            || !Move(addresses).SequenceEqual(cluster.Monitors)
+        )
+        {
+            await RefuseRunningAsync(addresses);
+            await _daemons.StopAsync(cancellation);
+        }
+
+        NoteMonitors(addresses);
+        node.Write(cluster.Folder);
+        _daemons.Settle(node);
+        await _daemons.StartAsync(cancellation, "mon");
+        bool hasQuorum = await TryTellMonitorsAsync(node, addresses);
+        await OsdActivation.StartNodeAsync(_daemons, report, cancellation);
+        return hasQuorum;
+    }
+
+    private IEnumerable<MonitorEntry> Move(Dictionary<string, string> addresses) =>
+        cluster.Monitors.Select(monitor =>
+            addresses.TryGetValue(monitor.Name, out string? ip)
+                ? monitor with
+                {
+                    Address = (AddressRules.Parse(monitor.Address) with { Host = ip }).ToString(),
+                    AdminAddress = (AddressRules.Parse(monitor.AdminAddress) with { Host = ip }).ToString(),
+                }
+                : monitor
+        );
+
+    private void NoteMonitors(Dictionary<string, string> addresses) =>
+        cluster.Change(file => file with { Monitors = [.. Move(addresses)] });
+
+    // A typing error must not take a node of a working cluster away from it.
+    private async Task RefuseRunningAsync(Dictionary<string, string> addresses)
+    {
+        MonStatusReply status;
+        try
+        {
+            using AdminClient admin = cluster.ConnectAdmin(new() { Timeout = TimeSpan.FromSeconds(3) });
+            status = await admin.MonStatusAsync(new(), cancellationToken: cancellation);
+        }
+        catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
+        {
+            return; // nothing runs at the old addresses
+        }
+
+        if (
+            status.Monitors.FirstOrDefault(monitor =>
+                status.Quorum.Contains(monitor.Name)
+                && addresses.TryGetValue(monitor.Name, out string? ip)
+                && AddressRules.Parse(monitor.Address).Host != ip
+                // An earlier line that the monitors have refused may have moved it already.
+                && !cluster.Monitors.Any(one => one.Name == monitor.Name && AddressRules.Parse(one.Address).Host == ip)
+            ) is
+            { } running
+        )
+        {
+            throw new OperatorException(
+                $"the cluster runs, with mon.{running.Name} at {running.Address}. Stop it with 'storage cluster "
+                    + "shutdown' first; or move one node at a time, with 'storage join --address NEW'."
+            );
+        }
+    }
+
+    private async Task<bool> TryTellMonitorsAsync(NodeFile node, Dictionary<string, string> addresses)
+    {
+        ClusterFile moved = _daemons.Cluster;
+        using AdminClient admin = moved.ConnectAdmin(s_election);
+        try
+        {
+            // Only a node with a monitor may speak for the others. The quorum cannot come about without one.
+            if (new IdentityFolder(cluster.Folder).Current?.Own.Principal.Role == EntityRole.Monitor)
+            {
+                await admin.NodesReaddressAsync(new() { Addresses = { addresses } }, cancellationToken: cancellation);
+            }
+
+            await moved.RenewAsync(node.Addresses, cancellation);
+            return true;
+        }
+        catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
+        {
+            report($"the monitors have no quorum yet: {e.Status.Detail}");
+            return false;
+        }
+    }
+}
