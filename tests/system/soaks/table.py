@@ -15,6 +15,8 @@ LINUX_GUEST = [root(), *QEMU, *debian("debootstrap", "socat")]
 S3_CLIENTS = [*debian("aws:awscli", "rclone", "restic"), BOTO3]
 HOSTS = [root(), LOOP, FUSE, BOTO3, *QEMU_IO, *debian("ip:iproute2", "nft:nftables", "sfdisk:fdisk")]
 PACKAGING = debian("dpkg-deb:dpkg", "strip:binutils")
+SIGNING = debian("gpg:gnupg", "apt-ftparchive:apt-utils")
+(ARM_BINUTILS,) = debian("aarch64-linux-gnu-strip:binutils-aarch64-linux-gnu")
 
 
 def in_shares(pattern: str, most: int, minutes: float) -> list[Run]:
@@ -185,6 +187,40 @@ def soaks(seed: int) -> list[Soak]:
             [*LINUX_GUEST, disk(7)],
         ),
         Soak(
+            "crypt",
+            "",
+            "A node with encrypted disks, in a Linux guest, loses its power, its OSDs' folders and its monitor.",
+            [Run(20)],
+            [*LINUX_GUEST, disk(5)],
+        ),
+        Soak(
+            "packages",
+            "",
+            "Builds .deb and .rpm for both processors, and tries their signed repository with apt, dnf and rpm.",
+            [Run(10)],
+            [
+                *HOSTS,
+                *PACKAGING,
+                *SIGNING,
+                ARM_BINUTILS,
+                *debian("rpmbuild:rpm", "createrepo_c:createrepo-c", "dnf", "lintian"),
+                disk(4),
+            ],
+        ),
+        Soak(
+            "arm64",
+            "",
+            "An emulated ARM64 guest and this machine read what the other has stored, erasure-coded and encrypted.",
+            [Run(20)],
+            [
+                root(),
+                *PACKAGING,
+                ARM_BINUTILS,
+                *debian("qemu-system-aarch64:qemu-system-arm", "mmdebstrap", "cpio", "depmod:kmod", "mke2fs:e2fsprogs"),
+                disk(6),
+            ],
+        ),
+        Soak(
             "targets",
             "[ROUNDS] [SEED] [nvme|iscsi] [keys|fencing|load]",
             "Linux's initiators work through two gateways while these and OSDs are killed: by default in 2 rounds.",
@@ -243,9 +279,13 @@ def soaks(seed: int) -> list[Soak]:
         Soak(
             "hosts",
             "[-k NAME]",
-            "Installs packages on four hosts, and tries joins, cuts, disks, upgrades, bad situations and systemd.",
-            [Run(35)],
+            "Installs packages on four hosts, and tries joins, cuts, disks, upgrades, maintenance, Ansible and systemd.",
+            [Run(50)],
             [
+                *SIGNING,
+                *debian("ansible-playbook:ansible-core"),
+                module("aiosmtpd", "python3-aiosmtpd"),
+                module("apt", "python3-apt"),
                 *HOSTS,
                 *PACKAGING,
                 *debian("faketime", "curl", "keepalived", "lintian", "debootstrap", "systemd-nspawn:systemd-container"),
