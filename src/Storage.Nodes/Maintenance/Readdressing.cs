@@ -77,13 +77,15 @@ public sealed class Readdressing(ClusterFile cluster, Action<string> report, Can
             cluster.FaultInjection
         ).Plan(() => before.Address);
         using IDisposable alone = await _daemons.HoldAsync(cancellation);
+        bool isServing = await RefuseRunningAsync(addresses);
         if (
-            (node.Address, node.Bind) != (before.Address, before.Bind)
-            || !Move(addresses).SequenceEqual(cluster.Monitors)
+            !isServing
+            || (node.Address, node.Bind) != (before.Address, before.Bind)
+            || !Move(cluster.Monitors, addresses).SequenceEqual(cluster.Monitors)
         )
         {
-            await RefuseRunningAsync(addresses);
             await _daemons.StopAsync(cancellation);
+            NoteMonitorsOfOwnMap();
         }
 
         NoteMonitors(addresses);
@@ -95,8 +97,11 @@ public sealed class Readdressing(ClusterFile cluster, Action<string> report, Can
         return hasQuorum;
     }
 
-    private IEnumerable<MonitorEntry> Move(Dictionary<string, string> addresses) =>
-        cluster.Monitors.Select(monitor =>
+    private static IEnumerable<MonitorEntry> Move(
+        IEnumerable<MonitorEntry> monitors,
+        Dictionary<string, string> addresses
+    ) =>
+        monitors.Select(monitor =>
             addresses.TryGetValue(monitor.Name, out string? ip)
                 ? monitor with
                 {
@@ -107,10 +112,22 @@ public sealed class Readdressing(ClusterFile cluster, Action<string> report, Can
         );
 
     private void NoteMonitors(Dictionary<string, string> addresses) =>
-        cluster.Change(file => file with { Monitors = [.. Move(addresses)] });
+        cluster.Change(file => file with { Monitors = [.. Move(file.Monitors, addresses)] });
 
-    // A typing error must not take a node of a working cluster away from it.
-    private async Task RefuseRunningAsync(Dictionary<string, string> addresses)
+    // The node's file may lack monitors that have joined later, and its monitor has to dial all of them.
+    private void NoteMonitorsOfOwnMap()
+    {
+        foreach (var own in _daemons.All.Where(process => Monitor.MonitorStore.IsFormatted(process.Folder)))
+        {
+            IEnumerable<MonitorEntry> all = Monitor
+                .MonitorStore.ReadState(own.Folder)
+                .Map.Monitors.Select(MonitorEntry.Of);
+            cluster.Change(file => file with { Monitors = [.. file.Monitors.UnionBy(all, monitor => monitor.Id)] });
+        }
+    }
+
+    // A typing error must not take a node of a working cluster away from it. Returns whether there is a quorum.
+    private async Task<bool> RefuseRunningAsync(Dictionary<string, string> addresses)
     {
         MonStatusReply status;
         try
@@ -120,7 +137,7 @@ public sealed class Readdressing(ClusterFile cluster, Action<string> report, Can
         }
         catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
         {
-            return; // nothing runs at the old addresses
+            return false; // nothing runs at the old addresses
         }
 
         if (
@@ -139,6 +156,8 @@ public sealed class Readdressing(ClusterFile cluster, Action<string> report, Can
                     + "shutdown' first; or move one node at a time, with 'storage join --address NEW'."
             );
         }
+
+        return status.Leader.Length > 0;
     }
 
     private async Task<bool> TryTellMonitorsAsync(NodeFile node, Dictionary<string, string> addresses)

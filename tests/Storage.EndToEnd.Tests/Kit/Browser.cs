@@ -63,13 +63,7 @@ public sealed class Browser(IPlaywright driver, IBrowserContext window, IPage pa
     /// <summary>Opens the page's forms, fills in fields, presses a button, and waits for a text.</summary>
     public async Task PressAsync(string button, string outcome, params (string Label, string Text)[] fields)
     {
-        ILocator closed = page.Locator(".demand:not([open]) > summary");
-        await page.WaitForLoadStateAsync();
-        while (await closed.CountAsync() > 0)
-        {
-            await closed.First.ClickAsync();
-        }
-
+        await OpenFormsAsync();
         foreach ((string label, string text) in fields)
         {
             await page.GetByLabel(label, new() { Exact = true }).FillAsync(text);
@@ -79,7 +73,11 @@ public sealed class Browser(IPlaywright driver, IBrowserContext window, IPage pa
         await SeeAsync(outcome);
     }
 
-    public Task TickAsync(string label) => page.GetByLabel(label).CheckAsync();
+    public async Task TickAsync(string label)
+    {
+        await OpenFormsAsync();
+        await page.GetByLabel(label).CheckAsync();
+    }
 
     public async Task UploadAsync(string name, byte[] content, params (string, string)[] fields)
     {
@@ -104,5 +102,15 @@ public sealed class Browser(IPlaywright driver, IBrowserContext window, IPage pa
     {
         await window.Browser!.CloseAsync();
         driver.Dispose();
+    }
+
+    private async Task OpenFormsAsync()
+    {
+        ILocator closed = page.Locator(".demand:not([open]) > summary");
+        await page.WaitForLoadStateAsync();
+        while (await closed.CountAsync() > 0)
+        {
+            await closed.First.ClickAsync();
+        }
     }
 }

@@ -122,8 +122,10 @@ class Upkeep(HostsCase):
         self.outside("cluster shutdown")
         for host in HOSTS:
             self.on(host, f"ip address flush eth0; ip address add {self.address(100 + host)}/24 dev eth0")
-        for host in 4, 2, 1, 3:
+        for host in 4, 2:  # these find no quorum
             self.on(host, f"storage {line}")
+        with ThreadPoolExecutor() as threads:  # whoever came late would be reported as down
+            list(threads.map(lambda host: self.on(host, f"storage {line}"), (1, 3)))
         self.outside(line)
         self.healthy()
 

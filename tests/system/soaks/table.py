@@ -189,7 +189,7 @@ def soaks(seed: int) -> list[Soak]:
         Soak(
             "crypt",
             "",
-            "A node with encrypted disks, in a Linux guest, loses its power, its OSDs' folders and its monitor.",
+            "A node with encrypted disks, in a Linux guest, gets other disks, and loses its power and its monitor.",
             [Run(20)],
             [*LINUX_GUEST, disk(5)],
         ),
@@ -217,6 +217,7 @@ def soaks(seed: int) -> list[Soak]:
                 *PACKAGING,
                 ARM_BINUTILS,
                 *debian("qemu-system-aarch64:qemu-system-arm", "mmdebstrap", "cpio", "depmod:kmod", "mke2fs:e2fsprogs"),
+                *debian("nbdcopy:libnbd-bin"),
                 disk(6),
             ],
         ),
@@ -279,7 +280,7 @@ def soaks(seed: int) -> list[Soak]:
         Soak(
             "hosts",
             "[-k NAME]",
-            "Installs packages on four hosts, and tries joins, cuts, disks, upgrades, maintenance, Ansible and systemd.",
+            "Installs packages on four hosts, and tries joins, cuts, disks, upgrades, upkeep, Ansible and systemd.",
             [Run(50)],
             [
                 *SIGNING,
