@@ -54,7 +54,7 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
         // The leader's randomness is a seeded one, as all of a core's.
         if (request.Method == "DiskKeyCreate")
         {
-            byte[] key = RandomNumberGenerator.GetBytes(DiskEncryption.KeyBytes);
+            byte[] key = Secrets.Generate(DiskEncryption.KeyBytes);
             owned = owned with { Body = new DiskKeyCreateRequest { DiskKey = ByteString.CopyFrom(key) }.ToByteArray() };
         }
 
