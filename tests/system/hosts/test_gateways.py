@@ -17,7 +17,7 @@ class SharedAddress(HostsCase):
     def test_the_other_gateway_takes_over(self):
         self.boot()
         self.shared = self.address(90)
-        manual = (ROOT / "docs/operate/gateways.md").read_text()
+        manual = (ROOT / "docs/operate/networks.md").read_text()
         self.on(1, re.search(r"^sysctl .*", manual, re.MULTILINE)[0])
         self.hypervisor = ["nsenter", "--net", "--target", (self.data / "hosts/host1/pid").read_text().strip()]
         for host in GATEWAYS:

@@ -185,7 +185,13 @@ class Upkeep(HostsCase):
         client = self.s3(104, keys)
         for name, content in bucket.model.items():
             self.assertEqual(content, client.get_object(Bucket="load", Key=name)["Body"].read())
-        self.assertEqual(4, len(self.receivers.posts), self.receivers.subjects)
+
+        # A daemon that starts 15 seconds after the quorum is rightly reported, and then reported as back.
+        late = self.receivers.posts[4:]
+        for post in late:
+            self.assertRegex(post["what"], "was stopped|is down")
+        events = [post["event"] for post in late]
+        self.assertEqual(events.count("began"), events.count("ended") + events.count("replaced"), late)
 
         entries = self.ask(1, "audit ls --limit 0")["entries"]
         steps = {(entry["who"], entry["action"], entry["result"]) for entry in entries}
