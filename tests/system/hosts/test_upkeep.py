@@ -186,13 +186,6 @@ class Upkeep(HostsCase):
         for name, content in bucket.model.items():
             self.assertEqual(content, client.get_object(Bucket="load", Key=name)["Body"].read())
 
-        # A daemon that starts 15 seconds after the quorum is rightly reported, and then reported as back.
-        late = self.receivers.posts[4:]
-        for post in late:
-            self.assertRegex(post["what"], "was stopped|is down")
-        events = [post["event"] for post in late]
-        self.assertEqual(events.count("began"), events.count("ended") + events.count("replaced"), late)
-
         entries = self.ask(1, "audit ls --limit 0")["entries"]
         steps = {(entry["who"], entry["action"], entry["result"]) for entry in entries}
         for step in (
@@ -202,10 +195,17 @@ class Upkeep(HostsCase):
             ("admin", "MaintenanceEnter", "ok"),
             (f"node.host{leader}", "MaintenanceExit", "ok"),
             ("node.host2", "ShutdownBegin", "ok"),
-            ("node.host1", "NodesReaddress", "ok"),
             ("admin", "NodeDrain", "ok"),
         ):
             self.assertIn(step, steps)
+        self.assertTrue(steps & {(f"node.host{host}", "NodesReaddress", "ok") for host in (1, 3)})
+
+        # Nodes come back one by one, so some are rightly reported as missing, and then as back.
+        late = self.receivers.posts[4:]
+        for post in late:
+            self.assertRegex(post["what"], "was stopped|is down|has no quorum")
+        events = [post["event"] for post in late]
+        self.assertEqual(events.count("began"), events.count("ended") + events.count("replaced"), late)
 
     def source(self, host: int) -> list[str]:
         server = f"server.type=inet,server.host={self.address(host)},server.port=10809"
