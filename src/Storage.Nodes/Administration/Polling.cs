@@ -50,24 +50,34 @@ public static class Polling
 
     /// <summary>Repeats a change while the monitors refuse it for now: they learn only from the next reports that PGs
     /// do without an OSD that has just stopped.</summary>
-    internal static Task WhenAllowedAsync<T>(Func<AsyncUnaryCall<T>> change, CancellationToken cancellation) =>
-        UntilAsync(
-            async () =>
+    internal static Task<T> WhenAllowedAsync<T>(Func<AsyncUnaryCall<T>> change, CancellationToken cancellation) =>
+        WhenAllowedAsync(change, TimeSpan.FromSeconds(30), null, cancellation);
+
+    /// <summary>Does the same with the patience and the reports of a long wait, and returns the answer.</summary>
+    internal static async Task<T> WhenAllowedAsync<T>(
+        Func<AsyncUnaryCall<T>> change,
+        TimeSpan patience,
+        Action<string>? report,
+        CancellationToken cancellation
+    )
+    {
+        T answer = default!;
+        await UntilAsync(TryAsync, patience, report, cancellation);
+        return answer;
+
+        async Task<string?> TryAsync()
+        {
+            try
             {
-                try
-                {
-                    await change();
-                    return null;
-                }
-                catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
-                {
-                    return e.Status.Detail;
-                }
-            },
-            TimeSpan.FromSeconds(30),
-            null,
-            cancellation
-        );
+                answer = await change();
+                return null;
+            }
+            catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
+            {
+                return e.Status.Detail;
+            }
+        }
+    }
 
     private static async Task<string?> AskAsync(Func<Task<string?>> hindrance)
     {

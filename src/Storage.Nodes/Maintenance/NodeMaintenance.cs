@@ -59,11 +59,14 @@ public sealed class NodeMaintenance(
     /// <exception cref="OperatorException">The host does not come back.</exception>
     public async Task<ChangeReply> EndAsync(MaintenanceExitRequest request)
     {
-        ChangeReply? reply = null;
         try
         {
-            await Polling.UntilAsync(TryAsync, s_patience, text => report($"waiting: {text}"), cancellation);
-            return reply!;
+            return await Polling.WhenAllowedAsync(
+                () => admin.MaintenanceExitAsync(request, cancellationToken: cancellation),
+                s_patience,
+                text => report($"waiting: {text}"),
+                cancellation
+            );
         }
         catch (OperatorException e)
         {
@@ -72,19 +75,6 @@ public sealed class NodeMaintenance(
                     + "without it.",
                 e
             );
-        }
-
-        async Task<string?> TryAsync()
-        {
-            try
-            {
-                reply = await admin.MaintenanceExitAsync(request, cancellationToken: cancellation);
-                return null;
-            }
-            catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
-            {
-                return e.Status.Detail;
-            }
         }
     }
 

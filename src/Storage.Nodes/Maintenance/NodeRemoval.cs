@@ -42,7 +42,10 @@ public sealed class NodeRemoval(
         }
 
         var osds = new OsdIdsRequest { Osds = { HostDaemons.Of(map, host).Osds.Select(osd => osd.Id.Value) } };
-        await AwaitDrainedAsync(host, osds);
+        if (osds.Osds.Count > 0)
+        {
+            await OsdDrain.RunAsync(admin, osds, host, report, cancellation);
+        }
 
         // Guests may have come during the hours of the drain.
         map = await StateExport.ReadMapAsync(admin, cancellation);
@@ -100,26 +103,6 @@ public sealed class NodeRemoval(
                     + $"Add disks or remove data first; 'storage rehearse drain host {host}' has the figures."
             );
         }
-    }
-
-    private async Task AwaitDrainedAsync(string host, OsdIdsRequest osds)
-    {
-        if (osds.Osds.Count == 0)
-        {
-            return;
-        }
-
-        await admin.OsdOutAsync(osds, cancellationToken: cancellation);
-        await Polling.UntilAsync(
-            async () =>
-                await RecoveryProgress.FindUncleanAsync(admin, cancellation) is { } left ? $"draining {host}: {left}"
-                : await admin.OsdSafeToDestroyAsync(osds, cancellationToken: cancellation) is { Safe: false } verdict
-                    ? verdict.Summary
-                : null,
-            NodeOsds.Standstill,
-            report,
-            cancellation
-        );
     }
 
     private async Task RemoveDaemonsAsync(ClusterMap map, HostDaemons daemons)

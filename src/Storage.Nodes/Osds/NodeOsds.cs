@@ -175,23 +175,10 @@ public sealed class NodeOsds(
         );
 
     /// <summary>Marks an OSD out, and waits until no PG needs it.</summary>
-    internal async Task DrainAsync(int id)
-    {
-        var ids = new OsdIdsRequest { Osds = { id } };
-        await admin.OsdOutAsync(ids, cancellationToken: cancellation);
-        await Polling.UntilAsync(
-            async () =>
-                await RecoveryProgress.FindUncleanAsync(admin, cancellation) is { } left ? $"draining osd.{id}: {left}"
-                : await admin.OsdSafeToDestroyAsync(ids, cancellationToken: cancellation) is { Safe: false } verdict
-                    ? verdict.Summary
-                : null,
-            Standstill,
-            report,
-            cancellation
-        );
-    }
+    internal Task DrainAsync(int id) =>
+        OsdDrain.RunAsync(admin, new OsdIdsRequest { Osds = { id } }, $"osd.{id}", report, cancellation);
 
-    /// <inheritdoc cref="Polling.WhenAllowedAsync"/>
+    /// <summary>Repeats a change while the monitors refuse it for now.</summary>
     internal Task WhenAllowedAsync<T>(Func<AsyncUnaryCall<T>> change) => Polling.WhenAllowedAsync(change, cancellation);
 
     /// <summary>Puts OSDs under this node's host in the CRUSH map.</summary>
