@@ -24,6 +24,10 @@ public static class HostMaintenance
     /// <summary>The name of the entry of a pool whose <c>min_size</c> was lowered.</summary>
     public static string KeyOf(long pool) => Pools + pool.ToString(CultureInfo.InvariantCulture);
 
+    /// <summary>Whether the host of an OSD is in maintenance.</summary>
+    public static bool Covers(ClusterMap map, OsdId osd) =>
+        HostsOf(map).Any(entry => entry.Host == map.Crush.GetFailureDomain(osd.Value, "host"));
+
     /// <summary>The hosts in maintenance, in the order of their names.</summary>
     public static IEnumerable<(string Host, long SinceUnixMilliseconds)> HostsOf(ClusterMap map) =>
         from entry in map.Configuration

@@ -218,7 +218,7 @@ public sealed class OsdProcess(
             _faults = FaultSocket.TryStart(context, _thread, points, faultFolder!);
         }
 
-        await joining.AwaitAsync(_thread, () => _daemon!.IsUp).ConfigureAwait(false);
+        await joining.AwaitAsync(_thread, () => _daemon!.IsUp || _daemon.IsSettling).ConfigureAwait(false);
         context.Log.LogInformation("{Daemon} listens on {Address}", context.Name, options.ListenAddress);
     }
 

@@ -148,6 +148,10 @@ public sealed partial class OsdDaemon
     /// <summary>Whether its map shows it up in this run.</summary>
     public bool IsUp => _state.IsUp;
 
+    /// <summary>Whether a monitor has answered, and the OSD waits a few seconds before it asks to be marked up, because
+    /// it returns from a maintenance.</summary>
+    public bool IsSettling => _monitor.IsOpen && _boot.IsSettling;
+
     /// <summary>True from <see cref="Start"/> until it stops or fails.</summary>
     public bool IsRunning => _state.IsRunning;
 

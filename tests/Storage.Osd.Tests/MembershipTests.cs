@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Storage.Osd.Tests;
 
-/// <summary>OSDs that the cluster has no place for end, and say why.</summary>
+/// <summary>When OSDs join the cluster. Those that it has no place for end, and say why.</summary>
 public sealed class MembershipTests
 {
     [Fact]
@@ -22,6 +22,24 @@ public sealed class MembershipTests
             WhyItEnds((osd, now) => osd with { Instance = 1, UpFrom = now, Address = new NodeAddress("host9", 0) }),
             StringComparison.Ordinal
         );
+
+    [Theory]
+    [InlineData("host1", false)]
+    [InlineData("host2", true)]
+    public void OnlyAnOsdThatReturnsFromAMaintenanceLetsItsStartPassBeforeItServes(string host, bool isUpAtOnce)
+    {
+        var cluster = new OsdCluster(3);
+        cluster.WaitClean();
+        cluster.Monitor.ChangeNow(change => change.Configuration[HostMaintenance.KeyOf(host)] = "1");
+        cluster.Stop(1);
+        cluster.RunUntil(() => !cluster.IsAlive(1), "osd.1 stops");
+
+        cluster.Start(1);
+        cluster.RunFor(4);
+
+        Assert.Equal(isUpAtOnce, cluster.Daemon(1).IsUp);
+        cluster.RunUntil(() => cluster.Daemon(1).IsUp, "osd.1 is up", 2);
+    }
 
     private static string WhyItEnds(Func<OsdInfo, Epoch, OsdInfo> edit)
     {

@@ -17,6 +17,7 @@ internal sealed partial class BootRequests(
 {
     private static readonly TimeSpan s_longestDelay = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_longestProof = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_settling = TimeSpan.FromSeconds(5);
 
     private TimeSpan _dueAt;
     private TimeSpan _delay;
@@ -27,6 +28,12 @@ internal sealed partial class BootRequests(
     /// while they do not, it would be marked down again after another grace, during which its groups stand
     /// still.</summary>
     public bool IsProving => _provingSince is not null && !state.IsUp;
+
+    /// <summary>Whether this OSD returns from a maintenance, and lets its first seconds pass before it asks. In them a
+    /// process is busy with the rest of its start, and with a TLS handshake for each probe of its link. Once it is up,
+    /// the clients of its PGs would wait for all that, and no PG is in a hurry to have it back.</summary>
+    public bool IsSettling =>
+        state.Now - state.StartedAt < s_settling && state.Map is { } map && HostMaintenance.Covers(map, state.Id);
 
     /// <summary>The newest map shows it down.</summary>
     /// <param name="wasUp">It was up in the map before. One who is marked down again and again waits longer each
@@ -85,7 +92,7 @@ internal sealed partial class BootRequests(
             return;
         }
 
-        if (state.Now < _dueAt || disk.IsStalled)
+        if (state.Now < _dueAt || disk.IsStalled || IsSettling)
         {
             return;
         }
