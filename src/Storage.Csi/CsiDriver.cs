@@ -28,7 +28,7 @@ public static class CsiDriver
         await using ClusterSession cluster = await ClusterSession.OpenAsync(options, log);
         var recorder = new CallRecorder(log, cluster.Audit.Add);
         await using FailoverWatcher? failover = options.Failover is { } watch
-            ? new(watch, options.DriverName, new VolumeFence(cluster), TimeProvider.System, log)
+            ? new(watch, options.DriverName, new VolumeFence(cluster, cluster.Audit.Add), TimeProvider.System, log)
             : null;
         await using WebApplication? metrics = options.MetricsListen is { } address
             ? CsiServer.BuildMetrics(address, recorder, failover, logging)

@@ -93,6 +93,22 @@ public sealed partial class MonitorClusterTests
     }
 
     [Fact]
+    public void ACommandThatAsksUntilItIsAllowedGetsOneEntryAMinute()
+    {
+        Kill(_nodes.First(node => !node.Daemon!.IsLeader));
+        _loop.RunUntil(() => false, TimeSpan.FromSeconds(20));
+        Node needed = _nodes.First(node => node.Daemon is { IsLeader: false });
+
+        for (int second = 0; second < 90; second++)
+        {
+            Fail(needed, "MonRemove", new MonRemoveRequest { Name = needed.Options.Self.Name });
+            _loop.RunUntil(() => false, TimeSpan.FromSeconds(1));
+        }
+
+        Assert.Equal(["failed", "failed"], Audit().Select(entry => entry.Result));
+    }
+
+    [Fact]
     public void NoChangeIsMadeWithoutItsEntryWhenTheLeaderDiesAtAnyMoment()
     {
         for (int round = 0; round < 12; round++)

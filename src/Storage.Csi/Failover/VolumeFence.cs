@@ -1,5 +1,7 @@
 using Storage.Block;
 using Storage.Volumes;
+using AuditEntry = Storage.Rpc.Admin.AuditEntry;
+using AuditResults = Storage.Rpc.Admin.AuditResults;
 
 namespace Storage.Csi.Failover;
 
@@ -21,7 +23,9 @@ internal interface IVolumeFence
 }
 
 /// <summary>Asks the cluster's services. A volume that does not exist is silent, and needs no fence.</summary>
-internal sealed class VolumeFence(ICsiCluster cluster) : IVolumeFence
+/// <param name="cluster">Has the services.</param>
+/// <param name="audit">Takes an entry for each fence.</param>
+internal sealed class VolumeFence(ICsiCluster cluster, Action<AuditEntry> audit) : IVolumeFence
 {
     private static readonly FenceIfSilent s_needless = _ => Task.FromResult(true);
 
@@ -41,7 +45,7 @@ internal sealed class VolumeFence(ICsiCluster cluster) : IVolumeFence
                 (services, token) => services.Attachments.WatchAsync(id.Reference, node, Caller.Self, token),
                 cancellation
             );
-            return silence is null ? null : token => FenceAsync(id.Reference, silence, token);
+            return silence is null ? null : token => FenceAsync(id.Reference, node, silence, token);
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
         {
@@ -64,9 +68,26 @@ internal sealed class VolumeFence(ICsiCluster cluster) : IVolumeFence
     }
 
     // A volume that was removed meanwhile fails here, and the next attempt finds that it needs no fence.
-    private Task<bool> FenceAsync(string volume, NodeSilence silence, CancellationToken cancellation) =>
-        cluster.CallAsync(
+    private async Task<bool> FenceAsync(string volume, string node, NodeSilence silence, CancellationToken cancellation)
+    {
+        bool isFenced = await cluster.CallAsync(
             (services, token) => services.Attachments.TryDetachSilentAsync(volume, silence, Caller.Self, token),
             cancellation
         );
+        if (isFenced)
+        {
+            audit(
+                new AuditEntry
+                {
+                    Face = "csi",
+                    Action = "Failover",
+                    Subject = volume,
+                    Details = $"detached by force from {node}",
+                    Result = AuditResults.Ok,
+                }
+            );
+        }
+
+        return isFenced;
+    }
 }

@@ -47,10 +47,12 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
     public void End(AuditEntry? begun, AdminOrigin origin, string method, Refusal refusal, IMessage? reply)
     {
         bool isForbidden = refusal.Reason == RefusalReason.NotPermitted;
+
+        // The end of an upgrade may be what begins the log.
+        bool isDescribedLate = isForbidden ? method != "DataHealth" : method == "FinishUpgrade";
         if (
             refusal.Reason == RefusalReason.Unavailable // it comes again
-            || (begun ?? (isForbidden && method != "DataHealth" ? Describe(origin, method, default) : null))
-                is not { } entry
+            || (begun ?? (isDescribedLate ? Describe(origin, method, default) : null)) is not { } entry
             || state.Audit.Contains(entry)
         )
         {
@@ -69,6 +71,11 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
 
         // A refusal costs its caller nothing, and an entry costs each monitor a synced write.
         Allowance allowance = AllowanceOf($"refused {entry.Who}");
+        if (refusal.Reason == RefusalReason.NotAllowedNow && allowance.IsStillWaiting(entry, clock()))
+        {
+            return;
+        }
+
         if (!refusal.IsNone && !allowance.TryTake(1, perSecond: 5, clock()))
         {
             allowance.Skipped++;
@@ -191,10 +198,20 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
     private sealed class Allowance
     {
         private double _used;
+        private ((string, string, string) Request, TimeSpan At) _waiting;
 
         public TimeSpan At { get; private set; }
 
         public long Skipped { get; set; }
+
+        // A command that waits, as for the end of a maintenance, asks several times a second.
+        public bool IsStillWaiting(AuditEntry entry, TimeSpan now)
+        {
+            (string, string, string) request = (entry.Action, entry.Subject, entry.Details);
+            bool isRepeated = _waiting.Request == request && now - _waiting.At < TimeSpan.FromMinutes(1);
+            _waiting = isRepeated ? _waiting : (request, now);
+            return isRepeated;
+        }
 
         public bool TryTake(int count, int perSecond, TimeSpan now)
         {
