@@ -83,27 +83,20 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
     {
         string text = "";
         leader.Change(
-            (draft, change) =>
+            (draft, _) =>
             {
                 if (draft.ChangedConfiguration.Any(HostMaintenance.IsKey) || draft.Crush != draft.Base.Crush)
                 {
                     return Verdict.Again;
                 }
 
-                try
+                (Verdict verdict, text) = work(draft);
+                if (verdict == Verdict.Drafted)
                 {
-                    (Verdict verdict, text) = work(draft);
-                    if (verdict == Verdict.Drafted)
-                    {
-                        draft.Log(EventLevel.Info, draft.Author, text);
-                    }
+                    draft.Log(EventLevel.Info, draft.Author, text);
+                }
 
-                    return verdict;
-                }
-                catch (RefusedException e)
-                {
-                    return change.Refuse(e.Reason, e.Message);
-                }
+                return verdict;
             },
             reply,
             () => text

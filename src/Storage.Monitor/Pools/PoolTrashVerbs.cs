@@ -29,17 +29,7 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
             {
                 string? answer = null;
                 leader.Change(
-                    (draft, change) =>
-                    {
-                        try
-                        {
-                            return (answer = step(draft, request)) is null ? Verdict.Again : Verdict.Drafted;
-                        }
-                        catch (RefusedException e)
-                        {
-                            return change.Refuse(e.Reason, e.Message);
-                        }
-                    },
+                    (draft, _) => (answer = step(draft, request)) is null ? Verdict.Again : Verdict.Drafted,
                     reply,
                     () => answer ?? ""
                 );

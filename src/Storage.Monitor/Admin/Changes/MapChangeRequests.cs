@@ -11,7 +11,8 @@ internal static class MapChangeRequests
     /// <summary>Queues a change, and answers with a <see cref="ChangeReply"/> when it is committed or refused.
     /// </summary>
     /// <param name="leader">The leader that drafts it.</param>
-    /// <param name="draft">Puts the change into the draft, as for a <see cref="MapChange"/>.</param>
+    /// <param name="draft">Puts the change into the draft, as for a <see cref="MapChange"/>. Before it has
+    /// changed the draft, it may also refuse by a <see cref="RefusedException"/>.</param>
     /// <param name="reply">Takes the answer.</param>
     /// <param name="message">Gives the answer's line for the operator, after the change was drafted.</param>
     public static void Change(
@@ -21,7 +22,19 @@ internal static class MapChangeRequests
         Func<string>? message = null
     )
     {
-        leader.Request(new MapChange(draft, Answer));
+        leader.Request(new MapChange(Draft, Answer));
+
+        Verdict Draft(MapDraft next, MapChange change)
+        {
+            try
+            {
+                return draft(next, change);
+            }
+            catch (RefusedException e)
+            {
+                return change.Refuse(e.Reason, e.Message);
+            }
+        }
 
         void Answer(ChangeOutcome outcome) =>
             reply(

@@ -14,20 +14,9 @@ namespace Storage.Monitor.Admin;
 internal sealed class ReaddressVerb(MapLeader leader, Func<MonitorInfo, NodeAddress?> findReached)
 {
     public void AddTo(AdminVerbs verbs) =>
-        verbs.Change<NodesReaddressRequest>("NodesReaddress", (request, reply) => leader.Change(
-                (draft, change) =>
-                {
-                    try
-                    {
-                        return Draft(draft, request);
-                    }
-                    catch (RefusedException e)
-                    {
-                        return change.Refuse(e.Reason, e.Message);
-                    }
-                },
-                reply
-            ));
+        verbs.Change<NodesReaddressRequest>("NodesReaddress", (request, reply) =>
+            leader.Change((draft, _) => Draft(draft, request), reply)
+        );
 
     private Verdict Draft(MapDraft draft, NodesReaddressRequest request)
     {
