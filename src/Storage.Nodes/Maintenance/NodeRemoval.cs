@@ -21,9 +21,6 @@ public sealed class NodeRemoval(
     CancellationToken cancellation
 )
 {
-    // From here on, OSDs take no moved data by default.
-    private const double FullestShare = 0.9;
-
     /// <summary>Removes a host.</summary>
     /// <exception cref="RpcException">The pools cannot do without it.</exception>
     /// <exception cref="OperatorException">Guests depend on it, or its data does not move.</exception>
@@ -96,7 +93,7 @@ public sealed class NodeRemoval(
         Contracts.OsdFill? fullest = Services
             .Forecast.Make(await Services.ClusterFigureReader.ReadAsync(admin, cancellation), request)
             .Result.FullestAtEnd;
-        if (fullest is { Share: > FullestShare } && fullest.Share > fullest.ShareNow)
+        if (fullest?.Share > KnownSettings.BackfillFullRatio.In(map) && fullest.Share > fullest.ShareNow)
         {
             throw new OperatorException(
                 $"without {host}, osd.{fullest.Osd} would be {Amount.Share(fullest.Share)} full. Nothing was changed. "
