@@ -21,7 +21,7 @@ labels:
 {{- /* Takes the root and the values of the controller or the node. */}}
 {{- define "storage.placement" -}}
 nodeSelector:
-  {{- merge (dict "kubernetes.io/os" "linux" "kubernetes.io/arch" "amd64") (last .).nodeSelector
+  {{- mergeOverwrite (dict "kubernetes.io/os" "linux" "kubernetes.io/arch" "amd64") (last .).nodeSelector
       | toYaml | nindent 2 }}
 {{- with (last .).tolerations }}
 tolerations:
