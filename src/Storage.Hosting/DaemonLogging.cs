@@ -20,7 +20,7 @@ public sealed record DaemonLogging(LogLevel Level, bool Json)
         // Why a daemon did not start is told once, by DaemonHost.
         logging.AddFilter("Microsoft.Extensions.Hosting", LogLevel.None);
         logging.AddFilter("System", LogLevel.Warning);
-        logging.AddFilter("Grpc", LogLevel.Warning); // it tells of every refusal, which the caller and the audit log get
+        logging.AddFilter("Grpc", LogLevel.Warning); // it would repeat every refusal that a caller gets
         if (Json)
         {
             logging.AddJsonConsole(options =>
