@@ -94,6 +94,20 @@ public sealed class AnnouncerTests
     }
 
     [Fact]
+    public void ACauseThatLastsAndNoLongerStopsClientsIsNoLongerCritical()
+    {
+        Pass(60, Down("osd.3", DataState.ReadOnly, "osd.3"));
+        Pass(20, s_osd);
+        Pass(60, Down("osd.3", DataState.ReadOnly, "osd.3"));
+        Assert.Equal(["Began osd.3"], Told);
+
+        Pass(120, s_osd);
+        Assert.Equal(DataState.Degraded.Word(), Assert.Single(new Outbox(_core.State.Records).Open).Cause.Harm);
+        Pass(60);
+        Assert.Equal(["Began osd.3", "Better osd.3", "Ended osd.3"], Told);
+    }
+
+    [Fact]
     public void ANewLeaderRepeatsNothingAndEndsNothingThatItCannotKnowYet()
     {
         Pass(60, s_osd, Check("JOB_FAILED"));

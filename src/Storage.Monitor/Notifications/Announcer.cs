@@ -6,7 +6,8 @@ using Storage.Rpc.Admin;
 namespace Storage.Monitor.Notifications;
 
 /// <summary>Decides, on the leader, when receivers are told of a cause: once when it has lasted a little, again if it
-/// gets worse, and once when it has ended. What was told is replicated, so the next leader repeats nothing.</summary>
+/// gets worse or stops harming clients, and once when it has ended. What was told is replicated, so the next leader
+/// repeats nothing.</summary>
 internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis> diagnose)
 {
     private const int MostOpen = 100; // and as many more that harm clients
@@ -19,6 +20,9 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
     private static readonly TimeSpan s_stragglers = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan s_patience = TimeSpan.FromMinutes(15);
     private static readonly TimeSpan s_ending = TimeSpan.FromSeconds(10);
+
+    // Clients go on a little before a cause ends, and its end is news enough.
+    private static readonly TimeSpan s_easing = TimeSpan.FromSeconds(40);
 
     // A new leader misses for a while the problems that it has to poll for.
     private static readonly TimeSpan s_untilInformed = TimeSpan.FromMinutes(5);
@@ -171,13 +175,10 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
         };
         if (Array.Find(causes, cause => cause.Id == was.Id) is { } present)
         {
-            bool isWorse =
-                !present.Muted
-                && (HarmOf(present) > HarmOf(was) || present.Severity > was.Severity || HasSpread(present, was));
-            return isWorse && Lasted("worse " + was.Id, now) >= s_settling
+            return Compare(present, was, health, now) is { } kind
                 ? new Notice(next)
                 {
-                    Kind = NoticeKind.Worse,
+                    Kind = kind,
                     Cause = present,
                     Earlier = was,
                 }
@@ -224,6 +225,21 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
         bool IsAbsence(HealthCause cause) =>
             IsOfDaemons(cause)
             || cause.Codes.Any(code => code == HealthCodes.OsdDown.Name || code == HealthCodes.MonDown.Name);
+    }
+
+    // PGs that a new leader has not heard of yet harm nobody, but they count as unavailable.
+    private NoticeKind? Compare(HealthCause present, HealthCause was, Diagnosis health, TimeSpan now)
+    {
+        bool isWorse =
+            !present.Muted
+            && (HarmOf(present) > HarmOf(was) || present.Severity > was.Severity || HasSpread(present, was));
+        bool isBetter =
+            HarmOf(was) > DataState.Healthy
+            && HarmOf(present) == DataState.Healthy
+            && !health.Checks.Any(check => check.Is(HealthCodes.PgAvailability));
+        return isWorse && Lasted("worse " + was.Id, now) >= s_settling ? NoticeKind.Worse
+            : isBetter && Lasted("better " + was.Id, now) >= s_easing ? NoticeKind.Better
+            : null;
     }
 
     // For how long something has been asked about in every round.

@@ -112,7 +112,7 @@ public sealed record Outbox(MonitorRecords Records)
         draft.Private.Set(KeyOf(sequence), bytes);
         draft.Private.Set(
             "open/" + notice.Cause.Id,
-            notice.Kind is NoticeKind.Began or NoticeKind.Worse ? bytes : null
+            notice.Kind is NoticeKind.Began or NoticeKind.Worse or NoticeKind.Better ? bytes : null
         );
         if (sequence > MostNotices)
         {

@@ -39,6 +39,10 @@ public sealed class NoticeSender(TimeSpan patience) : IDisposable
         {
             return $"no answer within {patience.TotalSeconds:0} s";
         }
+        catch (NotSupportedException e) when (e.Message.Contains("STARTTLS", StringComparison.Ordinal))
+        {
+            return "the server offers no STARTTLS; add the receiver again with --tls none, which sends plain text";
+        }
         catch (Exception e) when (e is not OperationCanceledException)
         {
             // Whatever a foreign server makes a library throw is that receiver's problem alone.
@@ -61,7 +65,7 @@ public sealed class NoticeSender(TimeSpan patience) : IDisposable
         mail.From.Add(new MailboxAddress(text.ClusterName, receiver.FromAddress));
         mail.To.AddRange(receiver.MailAddresses.Select(address => new MailboxAddress("", address)));
         mail.Headers.Add("Auto-Submitted", "auto-generated");
-        if (text.Notice.Kind is NoticeKind.Worse or NoticeKind.Ended)
+        if (text.Notice.Kind is NoticeKind.Worse or NoticeKind.Better or NoticeKind.Ended)
         {
             mail.InReplyTo = $"{text.Thread}@storage.invalid";
             mail.References.Add(mail.InReplyTo);

@@ -20,7 +20,7 @@ public sealed record NoticeText(Notice Notice, Guid Cluster, string Label)
     /// <summary>The same only if a message is sent twice.</summary>
     public string Id => Notice.Kind == NoticeKind.Began ? Thread : $"{Thread}.{Event}{Notice.Sequence}";
 
-    /// <summary><c>began</c>, <c>worse</c>, <c>ended</c>, <c>replaced</c> or <c>test</c>.</summary>
+    /// <summary><c>began</c>, <c>worse</c>, <c>better</c>, <c>ended</c>, <c>replaced</c> or <c>test</c>.</summary>
     public string Event => Notice.Kind.ToString().ToLowerInvariant();
 
     /// <summary>Whether the cause is over, or goes on under another name.</summary>
@@ -33,6 +33,7 @@ public sealed record NoticeText(Notice Notice, Guid Cluster, string Label)
         {
             NoticeKind.Began => $"{(IsCritical(Notice.Cause) ? "CRITICAL" : "WARNING")}: {Notice.Cause.Sentence}",
             NoticeKind.Worse => $"WORSE: {Notice.Cause.Sentence}",
+            NoticeKind.Better => $"BETTER: {Notice.Cause.Sentence}",
             NoticeKind.Test => $"TEST: {Notice.Cause.What}",
             _ => $"{(Notice.GivenUp ? "GIVEN UP" : "RESOLVED")}: {Notice.Cause.What}",
         };
