@@ -62,6 +62,20 @@ public sealed class DiagnosisTests
     }
 
     [Fact]
+    public void APoolWithTooFewHostsIsOneCauseAndNoOsdIsBlamed()
+    {
+        _core.Change(draft => draft.Set(draft.FindPool("cold")! with { Size = 5, MinSize = 5 }));
+
+        Diagnosis health = Look();
+
+        Assert.Equal(
+            "pool cold finds a place for only 4 of its 5 copies; writes to 12 volumes in pool cold wait",
+            health.Headline
+        );
+        Assert.DoesNotContain(health.Causes, cause => cause.Effect.Contains("go on", StringComparison.Ordinal));
+    }
+
+    [Fact]
     public void AHostWhoseMonitorAnswersIsNotCalledDown()
     {
         Kill(2, 6);

@@ -95,8 +95,9 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
         if (state > DataState.Degraded)
         {
             HealthFinding? stopped = findings[HealthCodes.PgAvailability];
-            Harm(blamed.Length > 0 || stopped is null ? blamed : [Own(stopped)], pool, state, stopped);
             Array.ForEach(blamed, cause => cause.Explains(findings[HealthCodes.SlowOps]));
+            blamed = blamed.Length > 0 || stopped is null ? blamed : [FindLackOfPlaces(view, stopped) ?? Own(stopped)];
+            Harm(blamed, pool, state, stopped);
         }
 
         if (view.Is("degraded") || view.Is("undersized"))
@@ -104,6 +105,33 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
             HealthFinding degraded = findings[HealthCodes.PgDegraded]!;
             Harm(blamed.Length > 0 ? blamed : [Own(degraded)], pool, DataState.Degraded, degraded);
         }
+    }
+
+    // No OSD is absent, so starting one is no advice.
+    private Cause? FindLackOfPlaces(PgView view, HealthFinding stopped)
+    {
+        PoolInfo pool = map.FindPool(view.Group.Pool)!;
+        int places = view.Mapping.Up.Length;
+        if (places >= pool.MinSize || findings[HealthCodes.TooFewOsds] is not null)
+        {
+            return null;
+        }
+
+        string name = Tiers.TierNames.LabelOf(map, pool);
+        if (causes.Find(cause => cause.Id == $"places/{name}") is not { } lack)
+        {
+            lack = new Cause(
+                $"places/{name}",
+                $"pool {name} finds a place for only {places} of its {pool.Size} {pool.PartsName}",
+                $"add hosts or disks that its rule can use; 'storage pool get {map.OwnerOf(pool).Name}' tells the rule"
+            )
+            {
+                Own = [stopped],
+            };
+            causes.Add(lack);
+        }
+
+        return lack;
     }
 
     private void BlameWholePoolsAndDamage()
