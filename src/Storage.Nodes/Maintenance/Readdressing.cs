@@ -2,6 +2,7 @@ using Grpc.Core;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting.Configuration;
+using Storage.Nodes.Administration;
 using Storage.Nodes.Osds;
 using Storage.Rpc.Admin;
 using Storage.Security;
@@ -85,16 +86,48 @@ public sealed class Readdressing(ClusterFile cluster, Action<string> report, Can
         )
         {
             await _daemons.StopAsync(cancellation);
-            NoteMonitorsOfOwnMap();
+            ConsultOwnMap(addresses);
         }
 
         NoteMonitors(addresses);
         node.Write(cluster.Folder);
         _daemons.Settle(node);
         await _daemons.StartAsync(cancellation, "mon");
-        bool hasQuorum = await TryTellMonitorsAsync(node, addresses);
-        await OsdActivation.StartNodeAsync(_daemons, report, cancellation);
-        return hasQuorum;
+        try
+        {
+            return await TryTellMonitorsAsync(node, addresses);
+        }
+        finally
+        {
+            // Also after the monitors' refusal, since clients may need this node's OSDs.
+            await OsdActivation.StartNodeAsync(_daemons, report, cancellation);
+        }
+    }
+
+    // Without a quorum nobody else would notice, and the operator would take the line to every node.
+    private static void RefuseMistakes(ClusterSecurity security, Dictionary<string, string> addresses)
+    {
+        Dictionary<string, string> known = security
+            .Entities.Values.Where(entity => entity is { Rights.IsNode: true, Addresses: [_, ..] })
+            .ToDictionary(node => node.Name[Entity.NodePrefix.Length..], node => node.Addresses[0]);
+        if (addresses.Keys.Except(known.Keys).FirstOrDefault() is { } stranger)
+        {
+            throw new OperatorException(
+                $"there is no node '{stranger}' among {string.Join(", ", known.Keys)}. Correct the line. If that node "
+                    + "has joined while this one was away, leave it out here."
+            );
+        }
+
+        // Nodes with different ports may share a machine.
+        if (
+            addresses
+                .GroupBy(one => one.Value, one => one.Key)
+                .FirstOrDefault(nodes => nodes.DistinctBy(name => known[name]).Count() > 1) is
+            { } twice
+        )
+        {
+            throw new OperatorException($"{string.Join(" and ", twice)} cannot both have the address {twice.Key}.");
+        }
     }
 
     private static IEnumerable<MonitorEntry> Move(
@@ -115,13 +148,13 @@ public sealed class Readdressing(ClusterFile cluster, Action<string> report, Can
         cluster.Change(file => file with { Monitors = [.. Move(file.Monitors, addresses)] });
 
     // The node's file may lack monitors that have joined later, and its monitor has to dial all of them.
-    private void NoteMonitorsOfOwnMap()
+    private void ConsultOwnMap(Dictionary<string, string> addresses)
     {
         foreach (var own in _daemons.All.Where(process => Monitor.MonitorStore.IsFormatted(process.Folder)))
         {
-            IEnumerable<MonitorEntry> all = Monitor
-                .MonitorStore.ReadState(own.Folder)
-                .Map.Monitors.Select(MonitorEntry.Of);
+            ClusterMap map = Monitor.MonitorStore.ReadState(own.Folder).Map;
+            RefuseMistakes(map.Security, addresses);
+            IEnumerable<MonitorEntry> all = map.Monitors.Select(MonitorEntry.Of);
             cluster.Change(file => file with { Monitors = [.. file.Monitors.UnionBy(all, monitor => monitor.Id)] });
         }
     }
@@ -134,6 +167,10 @@ public sealed class Readdressing(ClusterFile cluster, Action<string> report, Can
         {
             using AdminClient admin = cluster.ConnectAdmin(new() { Timeout = TimeSpan.FromSeconds(3) });
             status = await admin.MonStatusAsync(new(), cancellationToken: cancellation);
+            if (status.Leader.Length > 0)
+            {
+                RefuseMistakes((await StateExport.ReadMapAsync(admin, cancellation)).Security, addresses);
+            }
         }
         catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
         {

@@ -122,6 +122,8 @@ class Upkeep(HostsCase):
         self.outside("cluster shutdown")
         for host in HOSTS:
             self.on(host, f"ip address flush eth0; ip address add {self.address(100 + host)}/24 dev eth0")
+        self.refused(1, f"storage {line.replace('host3', 'hots3')}", "there is no node 'hots3'")
+        self.refused(1, f"storage {line.replace(self.address(103), self.address(102))}", "cannot both have")
         for host in 4, 2:  # these find no quorum
             self.on(host, f"storage {line}")
         with ThreadPoolExecutor() as threads:  # whoever came late would be reported as down
