@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using Storage.Cluster;
 using Storage.Monitor.Core;
 using Storage.Rpc.Admin;
@@ -67,6 +68,36 @@ public sealed class HostMaintenanceTests
     }
 
     [Fact]
+    public void AHostThatIsDownAlreadyGetsTheSameChoices()
+    {
+        Create(isCoded: true);
+        Array.ForEach([0, 3, 6], osd => _cluster.Core.Report(by: 1, target: osd, refused: true));
+        _cluster.Pass(1);
+
+        Assert.Contains("--lower-min-size", Enter("host0"), StringComparison.Ordinal);
+        _cluster.Do("MaintenanceEnter", new MaintenanceEnterRequest { Name = "host0", LowerMinSize = true });
+
+        Assert.Equal(4, _cluster.Owner.MinSize);
+    }
+
+    [Fact]
+    public void APoolInTheTrashKeepsItsHostsOrIsRestoredWithAWarning()
+    {
+        Create();
+        _cluster.Do("PoolRemove", new PoolRemoveRequest { Name = "vms", Confirmed = true });
+        Assert.Contains(
+            "the removed pool 'vms' would have 2 of the 3 places",
+            Drain("host2"),
+            StringComparison.Ordinal
+        );
+
+        _cluster.Do("OsdOut", new OsdIdsRequest { Osds = { 2, 5, 8 } });
+        IMessage? reply = _cluster.Core.Admin("PoolTrashRestore", new PoolTrashRestoreRequest { Pool = "vms" }).Reply;
+
+        Assert.Contains("Add hosts or disks", ((ChangeReply)reply!).Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void ACodeOnFewHostsIsCreatedWithTheNameOfABetterChoice()
     {
         Create(isCoded: true);
@@ -82,7 +113,7 @@ public sealed class HostMaintenanceTests
         Assert.Equal("", Enter("host0"));
         _cluster.Core.Report(by: 1, target: 0, refused: true);
         _cluster.Pass(1);
-        Assert.Equal("host0 is not back: it lacks osd.0", Exit("host0"));
+        Assert.Equal("host0 is not back: it lacks osd.0. Boot it, or run 'storage node start' there", Exit("host0"));
 
         _cluster.Core.Boot(0, 101);
         _cluster.Core.Settle();

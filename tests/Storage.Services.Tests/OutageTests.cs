@@ -155,6 +155,23 @@ public sealed class OutageTests
     }
 
     [Fact]
+    public async Task SoIsTheEndOfAMaintenanceThatTakesBackALowerMinSizeWithoutItsHost()
+    {
+        string host = _cluster.Map.Crush.GetFailureDomain(0, "host")!;
+        _cluster.Edit(draft =>
+        {
+            Cluster.PoolInfo pool = draft.FindPool("vms")!;
+            draft.Set(pool with { MinSize = pool.MinSizeToRead });
+            draft.SetConfiguration(HostMaintenance.KeyOf(host), "1");
+            draft.SetConfiguration(HostMaintenance.KeyOf(pool.Id), "3");
+        });
+        _cluster.Run("OsdDown", Osds(0, 1));
+
+        var exit = new MaintenanceExitRequest { Name = host, Now = true };
+        AssertWarning("writes would wait in 32 of", await Check().OfRequestAsync("MaintenanceExit", exit, default));
+    }
+
+    [Fact]
     public async Task AnOutageThatExistsIsNotBlamedOnTheNextChange()
     {
         _cluster.Run("OsdDown", Osds(0, 1, 2, 3)).Run("OsdSetFlag", new OsdFlagRequest { Flag = "pause" });
@@ -191,7 +208,7 @@ public sealed class OutageTests
             + "BlocklistRemove OsdClearErrors OsdIdentify HealthMute HealthUnmute MonAdd AuthCreate AuthRenew "
             + "AuthRotate AuthPassword AuthorityBegin AuthorityCancel AuthorityConfirm TokenCreate TokenRemove "
             + "DaemonCertify NodeJoin NamespaceRetire AuditReport NotifyAdd NotifyRemove DiskKeyCreate DiskKeyConfirm "
-            + "MaintenanceExit ShutdownBegin";
+            + "ShutdownBegin";
         const string AreAboutWhatHasStopped = "OsdLost PgMarkUnfoundLost GatewayRemove PoolTrashPurge NodesReaddress";
         const string RefuseToCutOff =
             "MonRemove FinishUpgrade NetworkSet AuthoritySwitch AuthorityFinish MaintenanceEnter NodeDrain";
@@ -202,7 +219,10 @@ public sealed class OutageTests
         foreach (var method in methods)
         {
             _questions = 0;
-            IMessage empty = method.InputType.Parser.ParseFrom(ByteString.Empty);
+            IMessage empty =
+                method.Name == "MaintenanceExit"
+                    ? new MaintenanceExitRequest { Now = true }
+                    : method.InputType.Parser.ParseFrom(ByteString.Empty);
             Assert.Null((await Check().OfRequestAsync(method.Name, empty, default)).Doubt);
             Assert.Equal(others.Contains(method.Name) ? 0 : 1, _questions);
         }

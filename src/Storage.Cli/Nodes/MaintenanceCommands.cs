@@ -66,7 +66,11 @@ internal static class MaintenanceCommands
                     new StoppedCluster { Unreached = { unreached } },
                     "the cluster has stopped, and its machines can be switched off. A boot, or 'storage node start' "
                         + "on each node, brings it back"
-                        + (unreached.Length > 0 ? $". These were down before: {string.Join(", ", unreached)}" : "")
+                        + (
+                            unreached.Length > 0
+                                ? $". These could not be reached, and may still run: {string.Join(", ", unreached)}"
+                                : ""
+                        )
                 );
             }
         );

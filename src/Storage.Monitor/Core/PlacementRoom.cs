@@ -23,13 +23,19 @@ internal static class PlacementRoom
     /// <param name="draft">The map before the change.</param>
     /// <param name="crush">The CRUSH map after it.</param>
     /// <param name="weightOf">How far an OSD is in afterwards; null for as far as before.</param>
+    /// <param name="pools">The pools to look at; null for those in use.</param>
     /// <returns>What would be lost, for the operator; null if nothing.</returns>
-    public static string? Judge(MapDraft draft, CrushMap crush, Func<OsdInfo, uint>? weightOf = null)
+    public static string? Judge(
+        MapDraft draft,
+        CrushMap crush,
+        Func<OsdInfo, uint>? weightOf = null,
+        IEnumerable<PoolInfo>? pools = null
+    )
     {
         uint[] before = Weights(draft, osd => osd.Weight);
         uint[] after = weightOf is null ? before : Weights(draft, weightOf);
         Dictionary<int, SharedDevice> devices = SharedDevice.AllOf(draft.Base);
-        foreach (PoolInfo pool in draft.PoolsInUse)
+        foreach (PoolInfo pool in pools ?? draft.PoolsInUse)
         {
             if (
                 Compare(new Site(pool, draft.Crush, before, devices), new Site(pool, crush, after, devices)) is

@@ -83,7 +83,8 @@ internal sealed class MaintenanceForecast
         ];
         if (absent.Length > 0)
         {
-            return $"{_host} is not back: it lacks {CauseText.Join(absent)}";
+            return $"{_host} is not back: it lacks {CauseText.Join(absent)}. Boot it, or run 'storage node start' "
+                + "there";
         }
 
         HashSet<OsdId> own = [.. _own.Osds.Select(osd => osd.Id)];
@@ -106,20 +107,29 @@ internal sealed class MaintenanceForecast
         $"{(pools.Length == 1 ? "pool" : "pools")} "
         + CauseText.Join(pools.Select(pool => Tiers.TierNames.LabelOf(_map, pool)));
 
-    // A PG that has no member on this host loses nothing by its stop.
+    // A PG that has no member on this host loses nothing by its stop. But if it lacks one already, the maintenance
+    // would keep it from being healed.
     private (PoolInfo[] Pools, string? Reason) FindWaiting(ClusterMap map)
     {
         HashSet<OsdId> own = [.. _own.Osds.Select(osd => osd.Id)];
-        (PoolInfo Pool, OsdVerdict Verdict)[] unsafePools =
+        (PoolInfo Pool, string Reason)[] harms =
         [
             .. from view in _views
             where view.Mapping.Acting.Any(own.Contains)
             group view by view.Group.Pool into views
             let verdict = OsdSafety.JudgeStop(map, views, _stoppedOsds)
             where !verdict.Safe
-            select (map.FindPool(views.Key)!, verdict),
+            select (map.FindPool(views.Key)!, verdict.Reasons[0]),
+            .. from view in _views
+            let pool = map.FindPool(view.Group.Pool)!
+            where view.Mapping.Acting.Length < pool.MinSize && _map.AssignedTo(view.Group).Any(own.Contains)
+            select (
+                pool,
+                $"pg {view.Group} has only {view.Mapping.Acting.Length} of the {pool.MinSize} {pool.PartsName} that "
+                    + "writes need"
+            ),
         ];
-        return ([.. unsafePools.Select(one => one.Pool)], unsafePools.FirstOrDefault().Verdict?.Reasons[0]);
+        return ([.. harms.Select(harm => harm.Pool).DistinctBy(pool => pool.Id)], harms.FirstOrDefault().Reason);
     }
 
     private string? FindLostQuorum()

@@ -1,6 +1,5 @@
 using System.Globalization;
 using Storage.Cluster;
-using Storage.Coding;
 using Storage.Monitor.Admin;
 using Storage.Monitor.Core;
 using Storage.Monitor.Status;
@@ -34,12 +33,12 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
 
     private static void RequireHost(ClusterMap map, string host)
     {
-        string[] hosts = [.. HostDaemons.HostsOf(map)];
-        if (!hosts.Contains(host))
+        // It suggests no other name: whoever repeats a removal must not be led to the next host.
+        if (!HostDaemons.HostsOf(map).Contains(host))
         {
             throw new RefusedException(
                 RefusalReason.NotFound,
-                $"there is no host '{host}'{NearestName.Suggest(host, hosts)}; 'storage node ls' lists them"
+                $"there is no host '{host}'; 'storage node ls' lists them"
             );
         }
     }
@@ -65,6 +64,18 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
         if (PlacementRoom.Judge(draft, next) is { } cost)
         {
             throw new RefusedException(RefusalReason.NotAllowedNow, $"without {host}, {cost}. Add a host first");
+        }
+
+        foreach (PoolInfo removed in draft.Pools.Where(pool => pool.Trash is not null))
+        {
+            if (PlacementRoom.Judge(draft, next, pools: [removed]) is { } loss)
+            {
+                throw new RefusedException(
+                    RefusalReason.NotAllowedNow,
+                    $"without {host}, the removed {loss}. Add a host first, or run 'storage pool trash purge "
+                        + $"{removed.OwnerId}'"
+                );
+            }
         }
 
         IEnumerable<string> weights = osds.Select(osd =>

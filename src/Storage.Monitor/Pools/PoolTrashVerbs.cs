@@ -99,6 +99,12 @@ internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
                     + "cloned or moved from it cannot be read: restore those from backups."
                 )
         );
+        sentences.AddRange(
+            from member in returning.SelectMany(one => PoolTrash.FamilyOf(draft, one))
+            let shortage = PlacementRoom.Judge(draft, null, member, draft.Crush)
+            where shortage is not null
+            select $"Add hosts or disks: with the present ones, {shortage.Text}."
+        );
         sentences.Add(
             "If backup targets were open to it (--allow), or if the whole pool was mirrored, set that up again."
         );

@@ -1,5 +1,7 @@
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Messaging;
 using Storage.Services;
 
 namespace Storage.Nodes.Maintenance;
@@ -47,6 +49,14 @@ public sealed class GuestCheck(OutageCheck outages, bool isWaived)
             {
                 throw new OperatorException($"{problem}: {guests}. Nothing was changed. {advice}, add {Waiver}.");
             }
+        }
+        catch (ObjectOperationException e) when (e.Result == ResultCode.NotPermitted)
+        {
+            throw new OperatorException(
+                "this identity may not look up which volumes are open. Run the command as root on a node with a "
+                    + $"monitor; or, to go on without knowing, add {Waiver}.",
+                e
+            );
         }
         catch (OperationCanceledException e) when (!cancellation.IsCancellationRequested)
         {

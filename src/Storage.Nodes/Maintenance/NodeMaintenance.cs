@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Grpc.Core;
 using Storage.Cluster;
 using Storage.Coding;
@@ -24,6 +25,7 @@ public sealed class NodeMaintenance(
 {
     // A server may take minutes to boot.
     private static readonly TimeSpan s_patience = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan s_reporting = TimeSpan.FromSeconds(10);
 
     /// <summary>Whether a host is the machine that has a folder.</summary>
     public static bool IsThisMachine(ClusterFile cluster, string host) =>
@@ -39,6 +41,11 @@ public sealed class NodeMaintenance(
         await guests.RequireOtherPathsAsync(map, request.Name, cancellation);
         ChangeReply reply = await admin.MaintenanceEnterAsync(request, cancellationToken: cancellation);
         await StopAsync(map, request.Name);
+        if (!request.LetClientsWait)
+        {
+            await AwaitReportsAsync();
+        }
+
         return reply;
     }
 
@@ -71,8 +78,7 @@ public sealed class NodeMaintenance(
         catch (OperatorException e)
         {
             throw new OperatorException(
-                $"{e.Message}. Boot it, or run this command there. If it stays away, add --now, and the cluster heals "
-                    + "without it.",
+                $"{e.Message}. If it stays away, add --now, and the cluster heals without it.",
                 e
             );
         }
@@ -115,6 +121,24 @@ public sealed class NodeMaintenance(
             report,
             cancellation
         );
+
+    // Until the new primaries have reported, health says that clients wait. A PG may also have other troubles.
+    private Task AwaitReportsAsync()
+    {
+        var waited = Stopwatch.StartNew();
+        return Polling.UntilAsync(
+            async () =>
+                waited.Elapsed < s_reporting
+                && (await admin.StatusAsync(new(), cancellationToken: cancellation)).Checks.Any(check =>
+                    check.Code == HealthCodes.PgAvailability.Name
+                )
+                    ? "not all PGs have reported that they serve"
+                    : null,
+            s_patience,
+            report,
+            cancellation
+        );
+    }
 
     private async Task StartAsync(string host)
     {

@@ -34,6 +34,7 @@ public sealed class OutageCheck(
             "ConfigSet",
             "CrushEdit",
             "CrushSet",
+            "MaintenanceExit",
             "OsdDown",
             "OsdIn",
             "OsdMove",
@@ -52,8 +53,10 @@ public sealed class OutageCheck(
 
     /// <summary>Judges a request of the admin API. One that the monitors would refuse stops nobody.</summary>
     public Task<Outage> OfRequestAsync(string method, IMessage request, CancellationToken cancellation) =>
-        // Services fence the dead owner of a lock in the course of their own work.
-        !Judged.Contains(method) || request is BlocklistAddRequest { Kind: BlocklistKind.LockOwner }
+        // Services fence the dead owner of a lock in the course of their own work. A maintenance ends without its host
+        // only if that is asked for.
+        !Judged.Contains(method)
+        || request is BlocklistAddRequest { Kind: BlocklistKind.LockOwner } or MaintenanceExitRequest { Now: false }
             ? Task.FromResult(Outage.None)
             : Outage.FindAsync(
                 async (found, patience) =>
