@@ -56,6 +56,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         new Random(1).NextBytes(content);
         await browser.FollowAsync("Volumes");
         await browser.PressAsync("Create", $"name '{Markup}'", ("Name", Markup));
+        await Assertions.Expect(browser.Page.Locator("details[open] [name=name]").First).ToHaveValueAsync(Markup);
         "QFI"u8.CopyTo(content); // A guest can write any header to its disk.
         content[3] = 0xfb;
         await browser.TickAsync("Do not convert");

@@ -1,4 +1,5 @@
-// Keeps a page live, remembers the theme, ticks all rows, and uploads files. All else works without a script.
+// Keeps a page live, remembers the theme, ticks all rows, fills in a refused form again, and uploads files. All else
+// works without a script.
 "use strict";
 
 const root = document.documentElement;
@@ -29,6 +30,30 @@ function update(old, fresh) {
   }
 }
 
+const nameOf = (form) =>
+  [...form.querySelectorAll("[type=hidden]:not([name=back]), button")].map((one) => one.value).join();
+
+// Passwords are not stored, not even in the tab.
+const fieldsOf = (form) =>
+  [...form.querySelectorAll("input:not([type=hidden], [type=password], [type=file]), select, textarea")];
+
+function keepTyped(form) {
+  const values = fieldsOf(form).map((field) => (field.type === "checkbox" ? field.checked : field.value));
+  if (values.length > 0) sessionStorage.typed = JSON.stringify({ form: nameOf(form), values });
+}
+
+// What was typed lasts through a confirmation and until its change has ended.
+function restoreTyped() {
+  const job = document.querySelector("#job.good, #job.bad");
+  if (!job || !sessionStorage.typed) return;
+  const { form: name, values } = JSON.parse(sessionStorage.typed);
+  sessionStorage.removeItem("typed");
+  const form = [...document.forms].find((one) => nameOf(one) === name && fieldsOf(one).length === values.length);
+  if (!form || job.classList.contains("good")) return;
+  fieldsOf(form).forEach((field, i) => (field[field.type === "checkbox" ? "checked" : "value"] = values[i]));
+  for (let box = form.closest("details"); box; box = box.parentElement.closest("details")) box.open = true;
+}
+
 let shownAt = new Date();
 
 async function refresh() {
@@ -43,6 +68,7 @@ async function refresh() {
     }
     ticks().forEach((box) => (box.checked = ticked.has(box.value)));
     document.title = page.title;
+    restoreTyped();
     shownAt = new Date();
   } catch {
     const stale = document.getElementById("stale");
@@ -52,6 +78,7 @@ async function refresh() {
 }
 
 addEventListener("DOMContentLoaded", async () => {
+  restoreTyped();
   document.getElementById("theme")?.addEventListener("click", () => {
     localStorage.theme = root.dataset.theme = root.dataset.theme === "dark" ? "light" : "dark";
   });
@@ -67,6 +94,7 @@ addEventListener("change", ({ target }) => {
 
 addEventListener("submit", (event) => {
   const form = event.target;
+  if (form.getAttribute("action") === "/change") keepTyped(form);
   if (!form.dataset.upload) return;
   event.preventDefault();
   const file = form.elements.file.files[0], state = form.querySelector("output");

@@ -21,6 +21,12 @@ internal static class BackupButtons
         {
             Kind = WorkKind.Data,
             HasPrivateArguments = true,
+            Secrets =
+            [
+                ("--access-key", ""),
+                ("--secret-key", "--credentials=FILE"),
+                ("--passphrase", "--key-file=FILE"),
+            ],
         },
         new("volume backup target rm", Privilege.Admin, "!{name}", async run =>
         {

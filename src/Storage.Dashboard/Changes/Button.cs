@@ -43,6 +43,14 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
     /// <summary>Viewers may learn only its first argument.</summary>
     public bool HasPrivateArguments { get; init; }
 
+    /// <summary>The secret options that the command takes in another way, such as from a file, and what stands there in
+    /// their place; that may be nothing.</summary>
+    public (string Option, string Typed)[] Secrets { get; init; } = [];
+
+    /// <summary>What stands in a command in place of one of its button's <see cref="Secrets"/>; else null.</summary>
+    public static string? FindTyped(string verb, string option) =>
+        s_all.GetValueOrDefault(verb)?.Secrets.FirstOrDefault(secret => secret.Option == option).Typed;
+
     /// <summary>Whether a button <see cref="HasPrivateArguments"/>.</summary>
     public static bool HidesArguments(string verb) => s_all.GetValueOrDefault(verb)?.HasPrivateArguments == true;
 

@@ -77,12 +77,7 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     public bool Has(string flag) => Options.Contains($"--{flag}");
 
     /// <summary>Its arguments as they would be typed, without secrets.</summary>
-    public IEnumerable<string> ShownArguments =>
-        Arguments.Select(argument =>
-            Options.Contains(argument) && argument.Split('=', 2) is [var name, _] && Rpc.Admin.AuditText.IsSecret(name)
-                ? $"{name}={Rpc.Admin.AuditText.Hidden}"
-                : ShellWord.Quote(argument)
-        );
+    public IEnumerable<string> ShownArguments => Arguments.Select(Show).Where(word => word.Length > 0);
 
     /// <summary>As it would be typed, with a line for each step.</summary>
     public override string ToString() =>
@@ -95,6 +90,16 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
         Button.HidesArguments(string.Join(' ', Verb))
             ? string.Join(' ', ["storage", .. Verb, ShellWord.Quote(Values[0]), "…"])
             : ToString();
+
+    private string Show(string argument) =>
+        Options.Contains(argument) && argument.Split('=', 2) is [var name, _]
+            ? Button.FindTyped(string.Join(' ', Verb), name)
+                ?? (
+                    Rpc.Admin.AuditText.IsSecret(name)
+                        ? $"{name}={Rpc.Admin.AuditText.Hidden}"
+                        : ShellWord.Quote(argument)
+                )
+            : ShellWord.Quote(argument);
 
     private static string[] SubjectsOf(Button button, IFormCollection form)
     {

@@ -21,7 +21,10 @@ internal static class MirrorButtons
         {
             var request = new ImportPeerRequest { Token = run.Change.Option("token"), Site = SiteOf(run) };
             return $"{(await peers.ImportAsync(request, run.Caller, default)).Name} is a peer";
-        }),
+        }) with
+        {
+            Secrets = [("--token", "TOKEN")],
+        },
         OfPeer("rm", "!{peer}", async (peers, run) =>
         {
             await peers.RemoveAsync(new() { Peer = run.Subject, MustExist = true }, run.Caller, default);

@@ -12,9 +12,12 @@ internal static class NotifyButtons
             "notify add",
             Privilege.Admin,
             "{name} --webhook={webhook}? --format={format}? --heartbeat={heartbeat}? --mail={mail}? --smtp={smtp}? "
-                + "--from={from}? --smtp-user={user}? --secret={secret}? --label={label}?",
+                + "--from={from}? --tls={tls}? --smtp-user={user}? --secret={secret}? --label={label}?",
             AddAsync
-        ),
+        ) with
+        {
+            Secrets = [("--secret", "--secret-file=FILE")],
+        },
         ClusterButtons.Of("notify test", Privilege.Admin, "{name}", async (admin, run) =>
             (await admin.NotifyTestAsync(new() { Name = run.Subject })).Message
         ),
@@ -36,6 +39,7 @@ internal static class NotifyButtons
             Mail = form.FindOption("mail") is { } addresses ? [addresses] : [],
             Smtp = form.FindOption("smtp"),
             From = form.FindOption("from"),
+            Tls = form.FindOption("tls"),
             User = form.FindOption("smtp-user"),
             Secret = form.FindOption("secret"),
             Label = form.FindOption("label"),

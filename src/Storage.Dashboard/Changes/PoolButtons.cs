@@ -25,6 +25,7 @@ internal static class PoolButtons
         Of("pool rm", "!{pool} --now?", RemoveAsync) with
         {
             Stakes = NameContentsAsync,
+            Warning = "Moves the pool with all of its data to the trash. With --now, it destroys the data for good.",
         },
         Of("pool trash restore", "{pool} --as={name}?", RestoreAsync),
         Of("pool trash purge", "!{pool}", async (admin, run) =>

@@ -56,9 +56,20 @@ public sealed class DashboardPrivilegeTests
     [Fact]
     public void TheLogsGetAFormWithoutItsSecrets() =>
         Assert.Equal(
-            "storage notify add ops --webhook=(hidden) --secret=(hidden) --label=Berlin",
+            "storage notify add ops --webhook=(hidden) --secret-file=FILE --label=Berlin",
             Read("verb=notify add&name=ops&webhook=http://ops.test/hush&secret=hush&label=Berlin").ToString()
         );
+
+    [Fact]
+    public void SecretsAreShownAsTheCommandTakesThem()
+    {
+        Assert.Equal("storage mirror peer import TOKEN", Read("verb=mirror peer import&token=hush").ToString());
+        Assert.Equal(
+            "storage volume backup target add far b --region=r --credentials=FILE --key-file=FILE",
+            Read("verb=volume backup target add&name=far&bucket=b&region=r&access=hush&secret=hush&passphrase=hush")
+                .ToString()
+        );
+    }
 
     [Theory]
     [InlineData("cluster r, volumes rw", true)]
