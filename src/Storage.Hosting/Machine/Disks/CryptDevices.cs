@@ -13,6 +13,8 @@ public static class CryptDevices
     private const string Tool = "cryptsetup";
     private const int WrongPassphrase = 2;
 
+    private static readonly TimeSpan s_closing = TimeSpan.FromSeconds(15);
+
     // The passphrase is as hard to guess as the key itself, so deriving the key need not be slow.
     private static readonly string[] s_derivation = ["--pbkdf=pbkdf2", "--pbkdf-force-iterations=1000"];
 
@@ -122,7 +124,13 @@ public static class CryptDevices
     /// <param name="store">Its uuid.</param>
     /// <param name="whenFree">Leaves it to the kernel to close one that is in use, as on a disk that hangs.</param>
     /// <exception cref="OperatorException">One is in use.</exception>
-    internal static void Close(Guid store, bool whenFree) => CloseAll($"{Prefix}{store:N}-", whenFree);
+    internal static void Close(Guid store, bool whenFree) => CloseAll(PrefixOf(store), whenFree);
+
+    /// <summary>Closes all containers of an OSD, unless one is in use: a process that waits for a hanging disk keeps
+    /// its container open even after it was killed.</summary>
+    internal static bool TryClose(Guid store) =>
+        NamesOf(PrefixOf(store))
+            .All(name => SystemTool.SucceedsWithin(s_closing, "dmsetup", "remove", "--retry", name));
 
     /// <summary>Makes an encrypted partition unreadable for good, also with its key. Others stay as they are.</summary>
     internal static void Destroy(Disk disk, Partition partition)
@@ -134,8 +142,18 @@ public static class CryptDevices
         }
     }
 
+    private static string PrefixOf(Guid? store) => $"{Prefix}{store:N}-";
+
     private static string PrefixOf(Partition partition) =>
-        $"{Prefix}{partition.Store:N}-{partition.Id.ToString("N")[^12..]}-";
+        $"{PrefixOf(partition.Store)}{partition.Id.ToString("N")[^12..]}-";
+
+    private static string[] NamesOf(string prefix) =>
+        [
+            .. Disk.Mapped()
+                .Select(disk => disk.MapperName)
+                .OfType<string>()
+                .Where(name => name.StartsWith(prefix, StringComparison.Ordinal)),
+        ];
 
     private static string FileOf(Partition partition, string number) =>
         PartitionDevices.MakeFile($"{PartitionDevices.Folder}/containers/{partition.Id}", number);
@@ -144,13 +162,10 @@ public static class CryptDevices
 
     private static void CloseAll(string? prefix, bool whenFree = false)
     {
-        foreach (string? name in prefix is null ? [] : Disk.Mapped().Select(disk => disk.MapperName))
+        foreach (string name in prefix is null ? [] : NamesOf(prefix))
         {
-            if (name?.StartsWith(prefix!, StringComparison.Ordinal) == true)
-            {
-                // 'cryptsetup close' would read the header first, and so wait for a disk that hangs.
-                SystemTool.Run("dmsetup", "remove", whenFree ? "--deferred" : "--retry", name);
-            }
+            // 'cryptsetup close' would read the header first, and so wait for a disk that hangs.
+            SystemTool.Run("dmsetup", "remove", whenFree ? "--deferred" : "--retry", name);
         }
     }
 }

@@ -236,7 +236,7 @@ public static class OsdDisk
         if (
             !Environment.IsPrivilegedProcess
             || IdOf(folder) is not { } store
-            || DatabaseVolume.UnmountWithoutWaiting(DatabaseVolume.FolderOf(store))
+            || (DatabaseVolume.UnmountWithoutWaiting(DatabaseVolume.FolderOf(store)) && CryptDevices.TryClose(store))
         )
         {
             return true;
