@@ -2,6 +2,7 @@ using Grpc.Core;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting.Configuration;
+using Storage.Monitor.Admin;
 using Storage.Nodes.Administration;
 using Storage.Nodes.Osds;
 using Storage.Rpc.Admin;
@@ -162,19 +163,31 @@ public sealed class Readdressing(ClusterFile cluster, Action<string> report, Can
     // A typing error must not take a node of a working cluster away from it. Returns whether there is a quorum.
     private async Task<bool> RefuseRunningAsync(Dictionary<string, string> addresses)
     {
+        // A slow answer on a busy machine must not be taken for a cluster that is off.
+        string?[] silences = await Task.WhenAll(
+            cluster.Monitors.Select(monitor =>
+                PortProbe.TryAsync(AddressRules.Parse(monitor.AdminAddress), echoes: false, cancellation)
+            )
+        );
+        if (!silences.Contains(null))
+        {
+            return false;
+        }
+
+        using AdminClient admin = cluster.ConnectAdmin(s_election);
         MonStatusReply status;
         try
         {
-            using AdminClient admin = cluster.ConnectAdmin(new() { Timeout = TimeSpan.FromSeconds(3) });
             status = await admin.MonStatusAsync(new(), cancellationToken: cancellation);
-            if (status.Leader.Length > 0)
-            {
-                RefuseMistakes((await StateExport.ReadMapAsync(admin, cancellation)).Security, addresses);
-            }
         }
         catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
         {
-            return false; // nothing runs at the old addresses
+            return false; // what listens at the old addresses is no monitor of this cluster
+        }
+
+        if (status.Leader.Length > 0)
+        {
+            RefuseMistakes((await StateExport.ReadMapAsync(admin, cancellation)).Security, addresses);
         }
 
         if (
