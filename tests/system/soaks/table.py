@@ -188,10 +188,11 @@ def soaks(seed: int) -> list[Soak]:
         ),
         Soak(
             "crypt",
-            "",
-            "A node with encrypted disks, in a Linux guest, gets other disks, and loses its power and its monitor.",
-            [Run(20)],
-            [*LINUX_GUEST, disk(5)],
+            "[disks|boot]",
+            "A node with encrypted disks, in a Linux guest, gets other disks, and loses its power and its monitor. Or "
+            "it boots under systemd, and a disk hangs.",
+            [Run(20, [part], label=part) for part in ("disks", "boot")],
+            [*LINUX_GUEST, *PACKAGING, disk(5)],
         ),
         Soak(
             "packages",
