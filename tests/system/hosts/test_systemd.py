@@ -49,8 +49,8 @@ class Systemd(HostsCase):
             os.kill(int(self.supervisor(host)), signal.SIGTERM)
             self.containers[host].wait(120)
 
-    def healthy(self) -> None:
-        super().healthy(but=["MON_TOO_FEW"])
+    def healthy(self, *expected: str) -> None:
+        super().healthy(but=["MON_TOO_FEW", *expected])
 
     def roll(self, package: str) -> None:
         for host in HOSTS:
@@ -114,6 +114,6 @@ class Systemd(HostsCase):
             self.check_units(host)
         self.switch_off(3)
         self.switch_on(3)
-        self.healthy()
+        self.healthy("OSD_NOT_CONVERTED")  # test_disks.py converts such OSDs
         self.check_units(3)
         bucket.verify()
