@@ -51,8 +51,9 @@ internal sealed class DaemonConfinement(ClusterFile cluster, string role, string
 
             Certify();
         }
-        catch (Exception e) when (e is RpcException or OperatorException)
+        catch (Exception e) when (e is RpcException or OperatorException or IOException)
         {
+            // A full system disk takes no new certificate, and must not keep the daemon from starting.
             string why = e is RpcException refusal ? refusal.Status.Detail : e.Message;
             if (wasConfined && !DaemonIdentity.IsIn(folder))
             {

@@ -144,14 +144,15 @@ class Disks(HostsCase):
         self.assertEqual(places, self.places())
         self.assertLessEqual(copied, CHANGING_OBJECTS)
 
-        # The monitor of host3 ends when it cannot write. Its OSD and gateways go on, and even start again.
+        # The monitor of host3 waits when it cannot write. Its OSD and gateways go on, and even start again.
         self.on(3, "cat /dev/zero >/var/lib/storage/log/runaway || true")
         for daemon in "osd.2", "nbd.0":
             self.on(3, f"storage daemon stop {daemon}; cat /dev/zero >>/var/lib/storage/log/runaway || true")
             self.on(3, f"storage daemon start {daemon}")
-        self.healthy(but=["MON_DOWN"])
+        self.healthy(but=["MON_DOWN", "MON_DISK_FULL"])
         self.on(3, self.qemu(3, self.data, "demo", "write -P 6 400M 40M"))
-        self.assertLessEqual(self.codes(), {"MON_DOWN"})
+        self.assertIn("MON_DISK_FULL", self.codes())
+        self.assertLessEqual(self.codes(), {"MON_DOWN", "MON_DISK_FULL"})
         self.on(3, "storage daemon stop osd.2; rm /var/lib/storage/log/runaway; storage node start")
         self.healthy()
 
