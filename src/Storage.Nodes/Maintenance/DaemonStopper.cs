@@ -53,25 +53,44 @@ internal sealed class DaemonStopper(
         );
 
     /// <summary>Stops monitors, which hand leadership over. It needs no quorum once it has their addresses.</summary>
-    public async Task StopMonitorsAsync(ClusterMap map, IReadOnlyList<MonitorInfo> monitors)
-    {
-        await WaitAsync(
+    public Task StopMonitorsAsync(ClusterMap map, IReadOnlyList<MonitorInfo> monitors) =>
+        WaitAsync(
             async () =>
-            {
-                string?[] refusals = await Task.WhenAll(
-                    monitors.Select(monitor => PortProbe.TryAsync(monitor.Address, echoes: false, cancellation))
-                );
-                return
                 [
-                    .. from monitor in monitors.Where((_, at) => refusals[at] is null)
-                    select new Target($"mon.{monitor.Name}", session => session.Name == $"mon.{monitor.Name}"),
-                ];
-            },
+                    .. from name in await NameListeningAsync(monitors)
+                    select new Target(name, session => session.Name == name),
+                ],
             () => map
         );
+
+    /// <summary>Waits for monitors that were removed from the map: they end by themselves when they learn of it. One
+    /// that does not is reported.</summary>
+    public async Task AwaitRemovedMonitorsAsync(IReadOnlyList<MonitorInfo> monitors)
+    {
+        try
+        {
+            await Polling.UntilAsync(
+                async () => await NameListeningAsync(monitors) is [var name, ..] ? $"{name} still runs" : null,
+                s_patience,
+                report,
+                cancellation
+            );
+        }
+        catch (OperatorException e)
+        {
+            report($"{e.Message}; run 'storage node stop' on its machine");
+        }
     }
 
     public void Dispose() => _http.Dispose();
+
+    private async Task<string[]> NameListeningAsync(IReadOnlyList<MonitorInfo> monitors)
+    {
+        string?[] refusals = await Task.WhenAll(
+            monitors.Select(monitor => PortProbe.TryAsync(monitor.Address, echoes: false, cancellation))
+        );
+        return [.. monitors.Where((_, at) => refusals[at] is null).Select(monitor => $"mon.{monitor.Name}")];
+    }
 
     private Task StopAsync(Func<ClusterMap, IEnumerable<Target>> findRunning)
     {

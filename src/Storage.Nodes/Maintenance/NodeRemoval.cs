@@ -125,6 +125,9 @@ public sealed class NodeRemoval(
             await admin.MonRemoveAsync(new() { Name = monitor.Name }, cancellationToken: cancellation);
         }
 
+        // Without its node's identity a monitor would never learn that it is removed, and report a lost quorum.
+        await stopper.AwaitRemovedMonitorsAsync(daemons.Monitors);
+
         if (map.Monitors.Count - daemons.Monitors.Count is var left && daemons.Monitors.Count > 0 && left % 2 == 0)
         {
             report(

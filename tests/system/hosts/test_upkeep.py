@@ -103,11 +103,14 @@ class Upkeep(HostsCase):
         self.assertEqual((count, event), (len(posts), posts[-1]["event"]), subjects)
         self.assertRegex(posts[-1]["what"], words)
 
+    def daemons_on(self, host: int) -> str:
+        return self.on(host, "pgrep --ns $$ --nslist uts --exact storage || true")
+
     def maintain(self, host: int) -> None:
         self.longest_write()
         self.outside(f"node maintenance enter host{host}")
         figure(f"host{host} enters maintenance, longest write", self.longest_write())
-        self.assertEqual("", self.on(host, "pgrep --ns $$ --nslist uts --exact storage || true"))
+        self.assertEqual("", self.daemons_on(host))
         self.assertRegex(self.ask(4, "status")["headline"], f"^host{host} is in maintenance")
         self.refused(host % 3 + 1, f"storage node maintenance enter host{host % 3 + 1}", "End the maintenance of")
         self.on(host, f"storage node maintenance exit host{host}")
@@ -178,6 +181,7 @@ class Upkeep(HostsCase):
         self.move_to_new_addresses()
 
         self.outside("node rm host2")
+        until("all daemons of host2 to end", lambda: not self.daemons_on(2), seconds=20)
         self.healthy(but=["MON_TOO_FEW", "MON_EVEN"])
         self.assertEqual(["host1", "host3", "host4"], [node["name"] for node in self.ask(1, "node ls")])
         moved, _ = self.attach("moved", self.source(104))
@@ -203,11 +207,16 @@ class Upkeep(HostsCase):
         self.assertTrue(steps & {(f"node.host{host}", "NodesReaddress", "ok") for host in (1, 3)})
 
         # Nodes come back one by one, so some are rightly reported as missing, and then as back.
-        late = self.receivers.posts[4:]
-        for post in late:
+        def is_balanced() -> bool:
+            events = [post["event"] for post in late()]
+            return events.count("began") == events.count("ended") + events.count("replaced")
+
+        def late() -> list[dict[str, str]]:
+            return [post for post in self.receivers.posts[4:] if post["cause"] not in ("MON_TOO_FEW", "MON_EVEN")]
+
+        until("an end for each of these messages", is_balanced, explain=late)
+        for post in late():
             self.assertRegex(post["what"], "was stopped|is down|has no quorum")
-        events = [post["event"] for post in late]
-        self.assertEqual(events.count("began"), events.count("ended") + events.count("replaced"), late)
 
     def source(self, host: int) -> list[str]:
         server = f"server.type=inet,server.host={self.address(host)},server.port=10809"
