@@ -134,6 +134,14 @@ class Trouble(HostsCase):
         self.healthy(2)
         self.on(2, self.qemu(22, self.data, "demo", "read -P 5 0 200M"))
 
+    def join_again(self, but=()):
+        """Only OSDs learn of a rebuilt monitor. The other nodes' gateways miss it until those nodes join again."""
+        self.whole(4, but=["MON_TOO_FEW", "GATEWAY_DOWN"])
+        join = self.on(4, "storage token create")
+        for host in 1, 2, 3:
+            self.on(host, f"storage node stop; {join}")
+        self.whole(1, but)
+
     def test_all_monitors_are_lost(self):
         self.fill()
         for host in 1, 2, 3:
@@ -145,11 +153,7 @@ class Trouble(HostsCase):
         self.refused(4, f"{rebuild} --recovery-file recovery.pem", "no answer from osd.1")
         self.on(2, "storage daemon start osd.1")
         self.on(4, f"{rebuild} --recovery-file recovery.pem")
-        self.whole(4, but=["MON_TOO_FEW"])
-        join = self.on(4, "storage token create")
-        for host in 1, 2, 3:
-            self.on(host, f"storage node stop; {join}")
-        self.whole(1)
+        self.join_again()
         self.assertEqual(4, len(self.ask(1, "mon status")["quorum"]))
 
     def test_an_export_is_imported_on_a_new_machine(self):
@@ -163,4 +167,4 @@ class Trouble(HostsCase):
         line = f"printf secret | storage cluster import state.bin --key-file - --address {self.address(4)}"
         self.refused(4, line, "no answer from any OSD")
         self.on(4, f"{line} --osd {self.address(2)}:10820")
-        self.whole(4, but=["MON_TOO_FEW"])
+        self.join_again(but=["MON_TOO_FEW"])  # two of these nodes never had a monitor
