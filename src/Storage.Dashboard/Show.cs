@@ -20,6 +20,11 @@ internal static class Show
     public static string Time(string text) =>
         DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, out DateTimeOffset time) ? Time(time) : text;
 
+    /// <summary>Whether a time that a service has given has passed by more than a minute.</summary>
+    public static bool IsOverdue(string text) =>
+        DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, out DateTimeOffset time)
+        && time.AddMinutes(1) < DateTimeOffset.UtcNow;
+
     /// <summary>Bytes, or a dash if they are not known.</summary>
     public static string Size(long? bytes) => bytes is { } known ? Amount.Bytes(known) : "–";
 
