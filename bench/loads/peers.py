@@ -12,6 +12,7 @@ import uuid
 from collections.abc import Callable
 
 from . import kit
+from .clients import Fio
 from .systems import OSD_GIB, VOLUME_GIB, System
 
 PATIENCE = 120  # seconds
@@ -77,7 +78,7 @@ class Peer(System):
     def new_disk(self, number: int) -> str:
         """A file that is written whole, so that the file system has nothing to allocate under load."""
         path = f"{self.folder}/disk{number}"
-        self.run("dd", "if=/dev/zero", f"of={path}", "bs=8M", f"count={OSD_GIB * 128}", "oflag=direct")
+        self.run("dd", "if=/dev/zero", f"of={path}", "bs=8M", f"count={round(OSD_GIB * 128)}", "oflag=direct")
         return path
 
 
@@ -128,7 +129,8 @@ class Vitastor(Peer):
         self.wait_for("active pool", lambda: self.run(*states).count('["active"]') == self.PGS)
         client = (f"{self.prefix}/bin/vitastor-cli", "--config_path", settings)
         self.run(*client, "create", "-s", f"{VOLUME_GIB}G", "bench")
-        self.volume = [f"--ioengine={self.engines[0]}", "--thread", "--direct=1", f"--conf={settings}", "--image=bench"]
+        engine = f"--ioengine={self.engines[0]}"
+        self.volume = Fio(engine, "--thread", "--direct=1", f"--conf={settings}", "--image=bench")
 
 
 class Ceph(Peer):
@@ -176,7 +178,11 @@ class Ceph(Peer):
         self.run("ceph", "-c", settings, "osd", "pool", "create", "rbd", 64)
         self.run("rbd", "-c", settings, "create", "bench", "--size", f"{VOLUME_GIB}G")
         os.environ["CEPH_CONF"] = settings  # fio's engine has no option for it
-        self.volume = ["--ioengine=rbd", "--pool=rbd", "--rbdname=bench"]
+        self.volume = Fio("--ioengine=rbd", "--pool=rbd", "--rbdname=bench")
+
+    def limit_cache(self, is_limited: bool) -> None:
+        setting = ("bluestore_default_buffered_read", "false" if is_limited else "true")
+        self.run("ceph", "-c", f"{self.folder}/ceph.conf", "config", "set", "osd", *setting)
 
 
 class Minio(Peer):

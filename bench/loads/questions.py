@@ -7,11 +7,20 @@ import time
 import uuid
 from collections.abc import Callable
 
-from . import s3
-from .systems import BareDisk, Ours, System, finish_fio, fio, start_fio
+from . import s3, spending
+from .clients import Pattern, Result
+from .spending import Spent
+from .systems import VOLUME_GIB, BareDisk, Ours, Ring, System
 
 Figures = dict[str, float]
-WRITE_BACK = 2  # seconds after a turn of writes in which a system's CPU still counts, and no other system is loaded
+KIB, MIB = 1 << 10, 1 << 20
+WHOLE = range(VOLUME_GIB << 30)
+HOT = WHOLE[: len(WHOLE) // 16]  # fits into our OSDs' usual caches
+DECOY = WHOLE[: len(WHOLE) // 4]  # fills their smallest caches
+COLD = WHOLE[len(DECOY) :]
+LOOKS = 4  # in a second, at a system that writes back
+IDLE_BYTES = 256 * KIB  # an idle system writes less between two looks
+UPLOAD_PAUSE = 2  # seconds
 UPLOADED_GIB = 1.25  # in one turn of the question "uploads"
 YOUNG = 5  # seconds
 WARM = 25  # seconds
@@ -25,6 +34,7 @@ class Load:
     fits: Callable[[System], bool]
     needs_warm_up: bool = True
     is_repeated: bool = True
+    limits_cache: bool = False
 
 
 def has_volume(system: System) -> bool:
@@ -35,51 +45,107 @@ def has_bucket(system: System) -> bool:
     return system.has_bucket
 
 
-def has_daemons(system: System) -> bool:
-    return not isinstance(system, BareDisk)
+def has_own_daemons(system: System) -> bool:
+    return not isinstance(system, BareDisk | Ring)
 
 
 def is_ours(system: System) -> bool:
     return isinstance(system, Ours)
 
 
-def pattern(kind: str, size: str, depth: int, seconds: float) -> list[str]:
-    return [f"--rw={kind}", f"--bs={size}", f"--iodepth={depth}", "--time_based", f"--runtime={seconds}"]
+def runs_our_code(system: System) -> bool:
+    return isinstance(system, Ours | Ring)
 
 
 def fill(system: System) -> None:
     """Writes the whole volume, so that no load reads a hole."""
-    fio(system, "--rw=write", "--bs=1m", "--iodepth=8", "--refill_buffers")
+    system.volume.run(Pattern("write", MIB, 8, 0, WHOLE))
 
 
-def small(verb: str, depth: int, system: System, seconds: int) -> Figures:
-    before = system.cpu_seconds()
-    result = fio(system, *pattern(f"rand{verb}", "4k", depth, seconds))
-    time.sleep(WRITE_BACK if verb == "write" and has_daemons(system) else 0)
-    row = f"4 KiB {verb}s at depth {depth}"
-    figures = {f"{row}, /s": result.rate}
-    if has_daemons(system):
-        figures[f"{row}, µs of CPU"] = (system.cpu_seconds() - before) * 1e6 / result.operations
-    return figures
+def bring_into_cache(system: System, within: range) -> None:
+    """Much longer reads would pass our OSDs' cache by, and reads in order might be joined into such."""
+    system.volume.run(Pattern("randread", 64 * KIB, 16, 0, within))
+
+
+@functools.cache
+def client_start(system: System) -> Spent:
+    """The CPU time that the client takes to start, connect and end, which is no cost of its requests."""
+    times = []
+    for _ in range(3):
+        before = spending.of_ended_children()
+        system.volume.run(Pattern("read", 4 * KIB, 1, 0, WHOLE[: 4 * KIB]))
+        times.append((spending.of_ended_children() - before).cpu)
+    return Spent(cpu=min(times))
+
+
+def run_counted(system: System, pattern: Pattern) -> tuple[Result, Spent]:
+    """Also tells what the daemons and the client have spent together."""
+    start = client_start(system)
+    before = system.spent() + spending.of_ended_children()
+    result = system.volume.run(pattern)
+    return result, system.spent() + spending.of_ended_children() - before - start
+
+
+def wait_for_write_back(system: System) -> Spent:
+    """Keeps work that was put off out of the next system's turn, and tells its cost. Idle moments do not count,
+    because the systems wait for different times."""
+    spent, last = Spent(), system.spent()
+    for _ in range(system.write_back * LOOKS):
+        time.sleep(1 / LOOKS)
+        step = system.spent() - last
+        last += step
+        if step.written > IDLE_BYTES:
+            spent += step
+    return spent
+
+
+def rate_and_cpu(row: str, result: Result, spent: Spent) -> Figures:
+    return {f"{row}, /s": result.rate, f"{row}, µs of CPU": spent.cpu * 1e6 / result.operations}
+
+
+def small_reads(word: str, within: range, depth: int, system: System, seconds: int) -> Figures:
+    """The disks' share proves where the blocks came from: 4.1 KB if all missed the caches, and 0 if all hit."""
+    result, spent = run_counted(system, Pattern("randread", 4 * KIB, depth, seconds, within))
+    row = f"4 KiB {word} reads at depth {depth}"
+    return rate_and_cpu(row, result, spent) | {f"{row}, KB from disks": spent.read / 1e3 / result.operations}
+
+
+def cold_reads(depth: int, system: System, seconds: int) -> Figures:
+    if runs_our_code(system):  # our cache cannot be turned off, so other blocks push the last turn's out
+        bring_into_cache(system, DECOY)
+    return small_reads("cold", COLD, depth, system, seconds)
+
+
+def hot_reads(depth: int, system: System, seconds: int) -> Figures:
+    bring_into_cache(system, HOT)
+    return small_reads("hot", HOT, depth, system, seconds)
+
+
+def small_writes(depth: int, system: System, seconds: int) -> Figures:
+    result, spent = run_counted(system, Pattern("randwrite", 4 * KIB, depth, seconds, WHOLE))
+    spent += wait_for_write_back(system)
+    row = f"4 KiB writes at depth {depth}"
+    return rate_and_cpu(row, result, spent) | {f"{row}, KB to disks": spent.written / 1e3 / result.operations}
 
 
 def large(system: System, seconds: int) -> Figures:
     """The writes follow random overwrites without a pause."""
-    fio(system, *pattern("randwrite", "4k", 32, seconds))
-    written = fio(system, *pattern("write", "1m", 8, seconds))
-    read = fio(system, *pattern("read", "1m", 8, seconds))
+    system.volume.run(Pattern("randwrite", 4 * KIB, 32, seconds, WHOLE))
+    written = system.volume.run(Pattern("write", MIB, 8, seconds, WHOLE))
+    read = system.volume.run(Pattern("read", MIB, 8, seconds, WHOLE))
     return {"1 MiB writes after small ones, MB/s": written.mb_s, "1 MiB reads, MB/s": read.mb_s}
 
 
 def fairness(system: System, seconds: int) -> Figures:
-    small_writes = [*pattern("randwrite", "4k", 1, seconds), "--size=1g"]
-    alone = fio(system, *small_writes)
-    stream = start_fio(system, *pattern("write", "1m", 8, seconds), "--offset=1g", "--size=1g")
-    beside = fio(system, *small_writes)
+    half = len(WHOLE) // 2
+    small = Pattern("randwrite", 4 * KIB, 1, seconds, WHOLE[:half])
+    alone = system.volume.run(small)
+    stream = system.volume.start(Pattern("write", MIB, 8, seconds, WHOLE[half:]))
+    beside = system.volume.run(small)
     return {
         "p99 of 4 KiB writes alone, ms": alone.p99_ms,
         "p99 of 4 KiB writes beside large ones, ms": beside.p99_ms,
-        "those large writes, MB/s": finish_fio(stream).mb_s,
+        "those large writes, MB/s": system.volume.finish(stream).mb_s,
     }
 
 
@@ -104,7 +170,7 @@ def small_objects(verb: str, system: System, seconds: float) -> Figures:
 def large_objects(system: System, _: int) -> Figures:
     """16 uploads at once, to the same keys in each turn."""
     result = s3.run(s3_program(), system.bucket, load="fill", bucket="large", bytes=64 << 20, objects=16)
-    time.sleep(WRITE_BACK)
+    time.sleep(UPLOAD_PAUSE)
     return {
         "S3 PUT of 64 MiB, MB/s": result["mb_s"],
         "the slowest of 16 over their median": result["slowest_ms"] / result["median_ms"],
@@ -127,7 +193,7 @@ def young(row: str, rate: Callable[[System, int], float], system: Ours, seconds:
 
 
 def volume_rate(kind: str, system: System, seconds: int) -> float:
-    return fio(system, *pattern(kind, "4k", 32, seconds)).rate
+    return system.volume.run(Pattern(kind, 4 * KIB, 32, seconds, WHOLE)).rate
 
 
 def put_rate(system: System, seconds: int) -> float:
@@ -146,13 +212,17 @@ def command(system: Ours, _: int) -> Figures:
 
 
 def idle(system: System, seconds: int) -> Figures:
-    before = system.cpu_seconds()
+    before = system.spent().cpu
     time.sleep(4 * seconds)
-    return {"idle, % of a core": (system.cpu_seconds() - before) * 100 / (4 * seconds)}
+    return {"idle, % of a core": (system.spent().cpu - before) * 100 / (4 * seconds)}
 
 
-def on_volumes(turn: Callable[..., Figures], *arguments: object) -> Load:
-    return Load(functools.partial(turn, *arguments), has_volume)
+def at_both_depths(turn: Callable[[int, System, int], Figures], limits_cache: bool = False) -> list[Load]:
+    """The first load warms the code up for the second."""
+    return [
+        Load(functools.partial(turn, depth), has_volume, needs_warm_up=depth > 1, limits_cache=limits_cache)
+        for depth in (32, 1)
+    ]
 
 
 def after_restart(row: str, rate: Callable[[System, int], float]) -> Load:
@@ -161,8 +231,11 @@ def after_restart(row: str, rate: Callable[[System, int], float]) -> Load:
 
 # For each name: the question, and the loads that answer it.
 QUESTIONS: dict[str, tuple[str, list[Load]]] = {
-    "reads": ("How fast are small reads?", [on_volumes(small, "read", depth) for depth in (32, 1)]),
-    "writes": ("How fast are small writes?", [on_volumes(small, "write", depth) for depth in (32, 1)]),
+    "reads": (
+        "How fast are small reads, from the disk (cold) and of blocks that were just read (hot)?",
+        at_both_depths(cold_reads, limits_cache=True) + at_both_depths(hot_reads),
+    ),
+    "writes": ("How fast are small writes?", at_both_depths(small_writes)),
     "large": ("How fast are large requests on a used store?", [Load(large, has_volume, needs_warm_up=False)]),
     "fairness": ("Do small writes wait behind large ones?", [Load(fairness, has_volume, needs_warm_up=False)]),
     "objects": (
@@ -176,7 +249,7 @@ QUESTIONS: dict[str, tuple[str, list[Load]]] = {
     "command": ("How long does a command take?", [Load(command, is_ours, needs_warm_up=False)]),
     "idle": (
         "What does an idle cluster cost?",
-        [Load(idle, has_daemons, needs_warm_up=False, is_repeated=False)],
+        [Load(idle, has_own_daemons, needs_warm_up=False, is_repeated=False)],
     ),
     "young": (
         "How fast are daemons that have just started?",

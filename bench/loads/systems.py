@@ -1,16 +1,14 @@
 """The systems that bench/run compares: our clusters and the bare disk. peers.py has the others."""
 import argparse
-import json
-import subprocess
 import tempfile
-import types
+import time
 import typing
 
-from . import clusters, kit, measure
+from . import clusters, kit, spending
+from .clients import Client, Fio, RingLoad
 
-OSD_GIB = 5
+OSD_GIB = 4.5
 VOLUME_GIB = 2
-SIZE = f"{VOLUME_GIB}g"
 
 
 class System:
@@ -19,7 +17,8 @@ class System:
     name = ""
     has_volume = True
     has_bucket = False
-    volume: list[str]  # once it runs: fio's options for its volume
+    write_back = 2  # seconds after a write within which it does the work that it has put off
+    volume: Client  # once it runs
     bucket: dict[str, str]  # its S3 gateway, with the keys of 'storage endpoints --json'
 
     def start(self) -> None:
@@ -33,9 +32,12 @@ class System:
         """Its daemons."""
         return set()
 
-    def cpu_seconds(self) -> float:
-        """What its daemons have spent since their start."""
-        return sum(spent["user"] + spent["system"] for spent in map(measure.usage, self.processes()))
+    def spent(self) -> spending.Spent:
+        """By its daemons, since their start."""
+        return spending.of_processes(self.processes())
+
+    def limit_cache(self, is_limited: bool) -> None:
+        """Makes it keep as little as it can of the data that is read, or as much as usual again."""
 
     def __enter__(self) -> typing.Self:
         try:
@@ -53,6 +55,7 @@ class Ours(System):
     """A local cluster with one volume, through its NBD and S3 gateways."""
 
     has_bucket = True
+    write_back = 11  # a store makes a checkpoint after 10 seconds
     LAYOUTS = {"copies": [], "erasure": ["--redundancy", "4+2"], "tiers": ["--classes", "ssd:3,hdd:3"]}
 
     def __init__(
@@ -61,7 +64,7 @@ class Ours(System):
         port_base: int,
         layout: str,
         root: str = str(kit.ROOT),
-        network: str | None = None,
+        network: str | None = "plain",
         single_process: bool = False,
     ) -> None:
         self.name = name
@@ -69,11 +72,13 @@ class Ours(System):
         self.root = root
         self.network = network
         self.cluster: clusters.Cluster | None = None
-        self.osd_gib = OSD_GIB if layout == "copies" else OSD_GIB - 1
+        self.osd_gib = OSD_GIB if layout == "copies" else 4
+        self.volume_name = "tiered/bench" if layout == "tiers" else "bench"
+        self.is_cache_limited = False
         self.settings = argparse.Namespace(port_base=port_base, single_process=single_process)
 
     def start(self) -> None:
-        self.settings.osd_size = f"{self.osd_gib}GiB"
+        self.settings.osd_size = f"{round(self.osd_gib * 1024)}MiB"
         self.cluster = clusters.Cluster(
             self.settings,
             osds=None if self.layout == "tiers" else 6 if self.layout == "erasure" else 3,
@@ -83,9 +88,8 @@ class Ours(System):
         )
         if self.layout == "tiers":
             self.cluster.storage("pool create tiered --tier ssd:3 --tier hdd:3 --application block")
-        volume = "tiered/bench" if self.layout == "tiers" else "bench"
-        self.cluster.storage("volume", "create", volume, "--size", f"{VOLUME_GIB}GiB")
-        self.volume = ["--ioengine=nbd", f"--uri={self.cluster.nbd}/{volume}"]
+        self.cluster.storage("volume", "create", self.volume_name, "--size", f"{VOLUME_GIB}GiB")
+        self.volume = Fio("--ioengine=nbd", f"--uri={self.cluster.nbd}/{self.volume_name}")
         self.bucket = self.cluster.endpoints
 
     def stop(self) -> None:
@@ -95,6 +99,16 @@ class Ours(System):
     def processes(self) -> set[int]:
         return set(self.cluster.daemons.values())
 
+    def limit_cache(self, is_limited: bool) -> None:
+        if is_limited == self.is_cache_limited:
+            return
+        self.is_cache_limited = is_limited
+        if is_limited:
+            self.cluster.storage("config set osd osd_memory_target 256MiB")
+        else:
+            self.cluster.storage("config rm osd osd_memory_target")
+        time.sleep(2)  # a store sizes its caches once a second
+
     def restart(self) -> None:
         """Stops all daemons, and returns when the cluster is healthy again."""
         self.cluster.storage("cluster", "down")
@@ -102,40 +116,38 @@ class Ours(System):
         self.cluster.daemons = {one["name"]: one["pid"] for one in self.cluster.ask("daemons")}
 
 
+class Ring(System):
+    """The volume of a cluster that already runs, through vhost-user-blk."""
+
+    write_back = Ours.write_back
+
+    def __init__(self, owner: Ours) -> None:
+        self.name = f"{owner.name} ring"
+        self.owner = owner
+
+    def start(self) -> None:
+        line = self.owner.cluster.ask("volume attach-line", self.owner.volume_name, "--qemu", "--vhost")
+        self.volume = RingLoad(line["socket"])
+
+    def stop(self) -> None:
+        """The socket goes with the cluster."""
+
+    def processes(self) -> set[int]:
+        return self.owner.processes()
+
+    def limit_cache(self, is_limited: bool) -> None:
+        self.owner.limit_cache(is_limited)
+
+
 class BareDisk(System):
     """One file, without the page cache. A write ends when it is durable."""
 
     name = "bare disk"
+    write_back = 0
 
     def start(self) -> None:
         self.folder = tempfile.TemporaryDirectory(prefix="storage-bench-")
-        self.volume = ["--ioengine=libaio", "--direct=1", "--sync=dsync", f"--filename={self.folder.name}/disk"]
+        self.volume = Fio("--ioengine=libaio", "--direct=1", "--sync=dsync", f"--filename={self.folder.name}/disk")
 
     def stop(self) -> None:
         self.folder.cleanup()
-
-
-def start_fio(system: System, *options: str) -> subprocess.Popen:
-    """Starts a load on a system's volume; finish_fio gives its figures."""
-    command = ["fio", "--name=load", "--output-format=json", f"--size={SIZE}", "--randrepeat=0", "--norandommap"]
-    command += ["--percentile_list=99", *system.volume, *options]
-    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-
-
-def finish_fio(fio: subprocess.Popen) -> types.SimpleNamespace:
-    """Waits for a load that only reads or only writes."""
-    out, errors = fio.communicate()
-    if fio.returncode:
-        raise SystemExit(f"fio failed: {errors.strip() or out.strip()}")
-    job = json.JSONDecoder().raw_decode(out, out.index('{\n  "fio version"'))[0]["jobs"][0]
-    side = job["read"] if job["read"]["total_ios"] else job["write"]
-    return types.SimpleNamespace(
-        operations=side["total_ios"],
-        rate=side["iops"],
-        mb_s=side["bw_bytes"] / 1e6,
-        p99_ms=side["clat_ns"]["percentile"]["99.000000"] / 1e6,
-    )
-
-
-def fio(system: System, *options: str) -> types.SimpleNamespace:
-    return finish_fio(start_fio(system, *options))
