@@ -1,4 +1,5 @@
 using System.Net;
+using Grpc.Core;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting.Configuration;
@@ -91,6 +92,8 @@ public sealed class ClusterSecuring(
             return new SecuringStep { NetworkMode = mode };
         }
 
+        // A monitor notices its machine's new identity only after some seconds, and the token is useless until then.
+        await Polling.UntilAsync(TryTlsAsync, s_patience, report, cancellation);
         JoinToken token = await Enrolment.CreateTokenAsync(
             cluster,
             Enrolment.UsualValidity,
@@ -99,6 +102,20 @@ public sealed class ClusterSecuring(
             cancellation
         );
         return new SecuringStep { NetworkMode = mode, Token = token.ToString() };
+    }
+
+    private async Task<string?> TryTlsAsync()
+    {
+        using AdminClient admin = cluster.ConnectAdmin(onlyTls: true);
+        try
+        {
+            await admin.AuthListAsync(new AuthListRequest(), cancellationToken: cancellation);
+            return null;
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.Unavailable)
+        {
+            return "no monitor takes TLS yet: see that this machine's monitor runs, and repeat the command.";
+        }
     }
 
     // Refuses plain text from now on, once nobody speaks it.
