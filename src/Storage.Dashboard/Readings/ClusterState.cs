@@ -28,6 +28,10 @@ internal sealed record ClusterState(ClusterPicture? Picture, bool HasQuorum, str
         : Picture!.Status.Health switch
         {
             HealthStatus.Ok => ("good", "Healthy"),
+            HealthStatus.Warn when Picture.Status.Causes.Any(cause => !cause.Muted && NoticeText.IsCritical(cause)) => (
+                "bad",
+                "Critical"
+            ),
             HealthStatus.Warn => ("warn", "Warning"),
             _ => ("bad", "Error"),
         };

@@ -15,7 +15,7 @@ public sealed class Cause(string id, string what, string nextStep)
     public string What => what;
 
     /// <summary>What to do.</summary>
-    public string NextStep => nextStep;
+    public string NextStep { get; internal set; } = nextStep;
 
     /// <summary>Since when, in milliseconds since 1970 UTC; 0 if that is not known.</summary>
     public long Since { get; init; }

@@ -53,6 +53,17 @@ internal sealed class CauseText(ClusterMap map, QuorumView quorum)
             pools.Contains(state) ? [words([.. pools[state]])] : [];
     }
 
+    /// <summary>What to add to a cause's next step if a coded pool lacks only its margin for writes; else empty.
+    /// </summary>
+    public string WayToWrite(IEnumerable<KeyValuePair<long, DataState>> harms) =>
+        harms
+            .Where(harm => harm.Value == DataState.ReadOnly)
+            .Select(harm => map.FindPool(harm.Key)!)
+            .FirstOrDefault(pool => pool.Tiering is null && pool.MinSize > pool.Layout?.DataShards)
+            is { Layout.DataShards: var least } coded
+            ? $"; meanwhile 'storage pool set {coded.Name} min_size {least}' offers writes without redundancy"
+            : "";
+
     private static string Names(PoolInfo[] pools) =>
         $"{(pools.Length == 1 ? "pool" : "pools")} {Join(pools.Select(pool => pool.Name))}";
 

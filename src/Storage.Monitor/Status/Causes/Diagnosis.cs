@@ -39,6 +39,7 @@ public sealed record Diagnosis(string Headline, IReadOnlyList<Cause> Causes, IRe
             quorum.UnixMilliseconds
         );
         found.ForEach(cause => cause.Effect = text.Effect(cause.Pools));
+        found.FindAll(Stops).ForEach(cause => cause.NextStep += text.WayToWrite(cause.Pools));
 
         // Causes of daemons were found first, and stay before others of the same weight.
         Cause[] causes =
