@@ -135,7 +135,7 @@ internal sealed unsafe class EpollRing : IoRing
                 Cancel(sqe);
                 break;
             case OpRead when sqe.Offset == NoOffset:
-            case OpSendMsg or OpRecvMsg or OpAccept or OpConnect:
+            case OpSendMsg or OpRecvMsg or OpAccept or OpConnect or OpPollAdd:
                 Begin(sqe);
                 break;
             default:
@@ -245,6 +245,8 @@ internal sealed unsafe class EpollRing : IoRing
                 );
             case OpRead:
                 return Settle(sqe, Libc.Read(sqe.Fd, (void*)sqe.Address, sqe.Length));
+            case OpPollAdd:
+                return isReady && Settle(sqe, (nint)Libc.EpollIn);
             case OpConnect when isReady:
                 int error = 0;
                 uint size = sizeof(int);
@@ -315,6 +317,8 @@ internal sealed unsafe class EpollRing : IoRing
         {
             if (_waiting.Remove(fd, out Waiting waiting))
             {
+                // Closing it would not end the watch while another process has the same file.
+                _ = Libc.EpollControl(_epoll, Libc.EpollRemove, fd, null);
                 foreach (Sqe? each in new[] { waiting.In, waiting.Out })
                 {
                     if (each is { } cancelled)

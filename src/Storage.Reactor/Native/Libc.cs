@@ -133,6 +133,7 @@ internal static unsafe partial class Libc
 
     public const int EpollCloexec = 0x80000;
     public const int EpollAdd = 1,
+        EpollRemove = 2,
         EpollModify = 3;
     public const uint EpollIn = 1,
         EpollOut = 4,

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Microsoft.Win32.SafeHandles;
 using Storage.Reactor.Native;
 
 namespace Storage.Reactor.Sockets;
@@ -19,6 +20,7 @@ public sealed class StreamListener : IDisposable
     private int _fd;
     private bool _disposed;
     private Action<int>? _given;
+    private Action<SafeFileHandle>? _takesDescriptor;
 
     /// <summary>Binds and listens at once.</summary>
     /// <param name="loop">The loop; connections live on it.</param>
@@ -99,6 +101,17 @@ public sealed class StreamListener : IDisposable
     /// <summary>Where it listens, with the port the kernel chose.</summary>
     public EndPoint LocalEndPoint { get; }
 
+    /// <summary>Listens for connections that are no streams of bytes, and hands each one out as it is.</summary>
+    /// <param name="loop">The loop.</param>
+    /// <param name="endPoint">The Unix socket's path.</param>
+    /// <param name="accepted">Takes a connection over.</param>
+    /// <exception cref="IoException">The address is taken or not ours.</exception>
+    public static StreamListener ForDescriptors(
+        ReactorLoop loop,
+        UnixDomainSocketEndPoint endPoint,
+        Action<SafeFileHandle> accepted
+    ) => new(loop, endPoint, static _ => null) { _takesDescriptor = accepted };
+
     /// <summary>Goes on with a listening socket that another process has given away.</summary>
     /// <param name="loop">The loop; connections live on it.</param>
     /// <param name="descriptor">The socket; owned from now on.</param>
@@ -173,6 +186,12 @@ public sealed class StreamListener : IDisposable
 
     private void Adopt(int fd, SharedStream? shared)
     {
+        if (_takesDescriptor is not null && !_disposed)
+        {
+            _takesDescriptor(new SafeFileHandle(fd, ownsHandle: true));
+            return;
+        }
+
         IStreamHandler? handler = _disposed ? null : _accept(this);
         if (handler is null)
         {
