@@ -13,11 +13,12 @@ using Storage.Hosting.Faults;
 using Storage.Nbd;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
+using Storage.Vhost;
 using Storage.Volumes;
 
 namespace Storage.Daemons;
 
-/// <summary>A block gateway as a process. It serves NBD, iSCSI and NVMe/TCP on one or more loops.</summary>
+/// <summary>A block gateway as a process. It serves NBD, vhost-user, iSCSI and NVMe/TCP on its loops.</summary>
 /// <param name="context">The process.</param>
 /// <param name="file">What the folder says.</param>
 /// <param name="faultFolder">Where to be told of faults to play; null for none.</param>
@@ -33,6 +34,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     private GatewayApi? _api;
     private ClientSession? _session;
     private NbdServer? _server;
+    private VhostServer? _vhost;
     private PortalKeeper? _portals;
     private GatewayLoops? _loops;
     private GatewayCore? _core;
@@ -74,7 +76,8 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
                 );
                 _core = _loops.First.Core;
                 _server = NbdSockets.Serve(context, _session.Thread.Loop, _core, _guard, endPoint, settings.Socket);
-                _api = new GatewayApi(context, _session, "nbd", address, store, _core.Options.Keys);
+                _vhost = ServeVhost();
+                _api = new GatewayApi(context, _session, "nbd", address, store, _core.Options.Keys, _vhost);
                 _chores = new GatewayChores(_core, text => context.Log.LogInformation("{Done}", text));
                 _chores.Start();
                 _server.LoginRefused += (who, remote, why) =>
@@ -108,7 +111,9 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         {
             _core!.Stop();
             _portals?.Dispose();
+            Task guests = _vhost?.CloseAsync(s_lastWrites) ?? Task.CompletedTask;
             NbdHandOver sockets = await _server!.HandOverAsync(s_lastWrites);
+            await guests;
             await _chores!.FinishAsync(s_lastWrites);
             return NbdSockets.Encode(sockets);
         });
@@ -149,6 +154,24 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             _guard?.Dispose();
             _callGuards.ToList().ForEach(guard => guard.Dispose());
         }
+    }
+
+    // All nodes use one path, whether their daemons have their own users or not, so that guests can migrate.
+    private VhostServer? ServeVhost()
+    {
+        string? folder = settings.VhostFolder
+            ?? (
+                context.Home is { Node: not null, Own: not null } home
+                    ? Path.Combine(home.Folder, DaemonUser.SocketFolder)
+                    : context.Folder
+            );
+        return folder is null
+            ? null
+            : new VhostServer(
+                _session!.Thread.Loop,
+                _core!,
+                new(Path.GetFullPath(folder)) { HostNames = MachineNames.Of(context), Warn = context.WarnOfConnection }
+            );
     }
 
     private async Task<(LoopThread, VolumeStore)> StartLoopAsync(int number)
@@ -193,12 +216,13 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             Warn = context.Warn,
         };
 
-    private Task CloseAsync()
+    private async Task CloseAsync()
     {
         _core!.Stop();
         _portals?.Dispose();
         _server!.Dispose();
-        return _chores!.FinishAsync(s_lastWrites);
+        await (_vhost?.CloseAsync(s_lastWrites) ?? Task.CompletedTask);
+        await _chores!.FinishAsync(s_lastWrites);
     }
 
     private async Task WriteMetricsAsync(MetricPage page)
@@ -207,6 +231,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         _api?.WriteMetrics(page);
         await _loops!.WriteMetricsAsync(page);
         await _server!.WriteMetricsAsync(page);
+        await (_vhost?.WriteMetricsAsync(page) ?? Task.CompletedTask);
         await (_portals?.WriteMetricsAsync(page) ?? Task.CompletedTask);
         page.AddUp();
     }

@@ -24,6 +24,7 @@ internal static class Recipes
             ("QEMU", $"qemu-system-x86_64 -m 1G {string.Join(' ', disk.ToQemuArguments())}"),
             ("libvirt 9.2 or later", disk.ToLibvirtXml(null)),
             ("Any libvirt, with advice on TLS", $"storage volume attach-line {volume} --libvirt"),
+            ("Fastest, on a hypervisor with a gateway", $"storage volume attach-line {volume} --libvirt --vhost"),
         ];
     }
 

@@ -107,7 +107,7 @@ public sealed class VolumeSession : IDisposable
     public bool WasCutOff { get; set; }
 
     /// <summary>The protocol tells its client of a new size, so it need not reconnect for that.</summary>
-    internal bool FollowsResize { get; set; }
+    public bool FollowsResize { get; set; }
 
     /// <summary>The open volume that the client has joined.</summary>
     internal OpenVolume Open => _open!;
@@ -260,6 +260,21 @@ public sealed class VolumeSession : IDisposable
         }
 
         failures.Report(failure);
+        return true;
+    }
+
+    /// <summary>Ends a new session if it has joined a volume that was fenced under other clients, who keep it open.
+    /// </summary>
+    /// <returns>True if it has. The next session then gets the volume opened anew.</returns>
+    public bool EndIfFencedBefore()
+    {
+        if (!HasLostLock)
+        {
+            return false;
+        }
+
+        _open!.Volume.Lose();
+        Dispose();
         return true;
     }
 

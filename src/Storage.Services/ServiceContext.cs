@@ -30,6 +30,9 @@ public sealed class ServiceContext
     /// <summary>The passphrases of encrypted volumes that this process can look up; null if it has none.</summary>
     public IVolumeKeys? Keys { get; init; }
 
+    /// <summary>The vhost-user sockets of this process; null unless it is a block gateway that has them.</summary>
+    public IVhostSockets? VhostSockets { get; set; }
+
     /// <summary>Runs slow computations, such as Argon2, off the loop.</summary>
     public CpuWorker Cpu { get; init; } = CpuWorker.ThreadPool;
 

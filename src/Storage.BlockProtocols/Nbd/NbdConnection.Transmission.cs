@@ -22,14 +22,6 @@ internal sealed partial class NbdConnection
     private const long MemoryForChanges = LongestChangesQuery / 8192 * 24; // where every other block has changed
     private const long MemoryPerContext = MostExtents * 16; // what its answer takes in the socket
 
-    // Zeroing and discarding bring no data, but queue operations before those of other clients. So they count for a
-    // part of their length, and a client has only a few long ones under way.
-    private const int DiscardedPerByte = 64;
-    private const long MostForDiscard = 4 << 20;
-
-    // What a client may have waiting before a volume that holds it back: the memory is for all.
-    private const long MostHeldBack = 4 << 20;
-
     private readonly Stack<NbdRequest> _free = new();
     private NbdRequest? _receiving; // a write whose payload is on its way
     private long _discarding; // payload bytes of a refused write still to come
@@ -153,15 +145,11 @@ internal sealed partial class NbdConnection
                 : request.Command switch
                 {
                     NbdCommand.Read or NbdCommand.Write => request.Length,
-                    NbdCommand.WriteZeroes
-                        when (request.Flags & NbdCommandFlags.NoHole) != 0 || !_session!.ZeroesFast => Math.Min(
+                    NbdCommand.WriteZeroes => RequestMemory.CostOfRange(
                         request.Length,
-                        LongestPayload
+                        writesZeroes: (request.Flags & NbdCommandFlags.NoHole) != 0 || !_session!.ZeroesFast
                     ),
-                    NbdCommand.WriteZeroes or NbdCommand.Trim => Math.Min(
-                        request.Length / DiscardedPerByte,
-                        MostForDiscard
-                    ),
+                    NbdCommand.Trim => RequestMemory.CostOfRange(request.Length, writesZeroes: false),
                     NbdCommand.BlockStatus => _session!.MemoryForExtents(request.Length)
                         + (_contexts.Count * MemoryPerContext)
                         + (_asksForChanges ? MemoryForChanges : 0),
@@ -566,7 +554,7 @@ internal sealed partial class NbdConnection
         _handingOver is null
         && _underWay < _server.Options.MaxRequestsPerConnection
         && !_socket.IsCongested
-        && !(_memory.Held > MostHeldBack && _session is { IsHoldingBack: true });
+        && !(_memory.Held > RequestMemory.MostHeldBack && _session is { IsHoldingBack: true });
 
     /// <summary>Ends the connection if its client has been too slow in the middle of a request since the last
     /// call.</summary>

@@ -13,7 +13,14 @@ internal static class GatewayCommands
     private const int MostNamed = 5;
 
     public static Command Build() =>
-        StorageCommand.Group("gateway", "The cluster's NBD and S3 gateways.", List(), Remove(), Keepalived());
+        StorageCommand.Group(
+            "gateway",
+            "The cluster's NBD and S3 gateways.",
+            List(),
+            Remove(),
+            Keepalived(),
+            Volumes.VhostCommands.Build()
+        );
 
     /// <summary>One line of <c>status</c> for each kind of gateway.</summary>
     public static IEnumerable<string> StatusLines(GatewaySummary gateways)

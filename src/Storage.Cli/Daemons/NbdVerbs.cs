@@ -11,7 +11,7 @@ internal static class NbdVerbs
     public static Command Build() =>
         StorageCommand.Group(
             "nbd",
-            "The block gateway: serves volumes by NBD, iSCSI and NVMe/TCP.",
+            "The block gateway: serves volumes by NBD, vhost-user, iSCSI and NVMe/TCP.",
             GatewayVerbs.Mkfs("nbd", 10809),
             Run()
         );
@@ -32,6 +32,13 @@ internal static class NbdVerbs
         {
             Description = "Listen at this Unix socket as well. Its owner and group may connect.",
             HelpName = "PATH",
+        };
+        var vhostFolder = new Option<string?>("--vhost-folder")
+        {
+            Description =
+                "Folder for its vhost-user sockets, which no other gateway may use; default /var/lib/storage/sockets "
+                + "on a node, and else the gateway's data folder.",
+            HelpName = "DIR",
         };
         var keys = new Option<string?>("--keys")
         {
@@ -56,6 +63,7 @@ internal static class NbdVerbs
             listen,
             memory,
             socket,
+            vhostFolder,
             keys,
             keyCommand,
         };
@@ -87,6 +95,7 @@ internal static class NbdVerbs
                             RequestMemory = requestMemory,
                             Loops = loops,
                             Socket = run.Get(socket) is { } path ? Path.GetFullPath(path) : null,
+                            VhostFolder = run.Get(vhostFolder) is { Length: > 0 } vhost ? vhost : null,
                             KeyFolder = run.Get(keys)
                                 ?? (
                                     run.Data is { Length: > 0 } folder

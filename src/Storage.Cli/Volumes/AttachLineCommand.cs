@@ -14,6 +14,10 @@ internal static class AttachLineCommand
     private static readonly Option<bool> s_libvirt = new("--libvirt") { Description = "Print libvirt's <disk>." };
     private static readonly Option<bool> s_qemu = new("--qemu") { Description = "Print QEMU's arguments." };
     private static readonly Option<bool> s_readOnly = new("--read-only") { Description = "The guest may only read." };
+    private static readonly Option<bool> s_vhost = new("--vhost")
+    {
+        Description = "Use vhost-user-blk, which is faster than NBD. This machine's gateway makes a socket for it.",
+    };
     private static readonly Option<bool> s_plain = new("--no-tls")
     {
         Description = "The gateway serves plain text, although the cluster has identities.",
@@ -59,12 +63,15 @@ internal static class AttachLineCommand
             "attach-line",
             "Prints what gives a volume or snapshot to a guest of libvirt or QEMU. Advice goes to standard error.",
             "storage volume attach-line vm1 --libvirt --target vdb",
-            "storage volume attach-line vm1 --qemu --gateway 10.0.0.100"
+            "storage volume attach-line vm1 --qemu --gateway 10.0.0.100",
+            "storage volume attach-line vm1 --qemu --vhost"
         )
         {
             s_name,
             s_libvirt,
             s_qemu,
+            s_vhost,
+            VhostCommands.ApiSocket,
             s_gateway,
             s_socket,
             s_certificates,
@@ -85,7 +92,9 @@ internal static class AttachLineCommand
                         (await services.Volumes.GetAsync(lookup, caller, cancellation), services.Context.Client.Map!),
                     cancellation
                 );
-                AttachLine line = new AttachLines(run.Cluster, GatewayRecord.AllOf(map)).Write(volume, request);
+                AttachLine line = request.IsVhost
+                    ? await AttachLines.WriteVhostAsync(volume, request, VhostCommands.GatewayOf(run), cancellation)
+                    : new AttachLines(run.Cluster, GatewayRecord.AllOf(map)).Write(volume, request);
                 run.Print(line, line.Text);
                 line.Advice.ToList().ForEach(ServiceCalls.Warn);
             }
@@ -102,8 +111,16 @@ internal static class AttachLineCommand
             throw new OperatorException("give one of --libvirt and --qemu.");
         }
 
+        bool isVhost = run.Get(s_vhost);
+        if (!isVhost && run.Get(VhostCommands.ApiSocket) is not null)
+        {
+            throw new OperatorException("--api-socket goes with --vhost.");
+        }
+
         return new AttachLineRequest
         {
+            IsVhost = isVhost,
+            Qemu = isVhost && !isForLibvirt ? QemuRelease.FindInstalled() : null,
             IsForLibvirt = isForLibvirt,
             Libvirt = (isForLibvirt, run.Get(s_release)) switch
             {

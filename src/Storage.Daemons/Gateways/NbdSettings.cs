@@ -17,6 +17,9 @@ public sealed record NbdSettings
     /// <summary>Path of a Unix socket to listen at as well; null for none.</summary>
     public string? Socket { get; init; }
 
+    /// <summary>The folder of its vhost-user sockets, which no other gateway may use; null for the default.</summary>
+    public string? VhostFolder { get; init; }
+
     /// <summary>As for <see cref="VolumeKeys"/>.</summary>
     public string? KeyFolder { get; init; }
 

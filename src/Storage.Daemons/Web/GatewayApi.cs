@@ -40,6 +40,7 @@ internal sealed class GatewayApi : IAsyncDisposable
     /// <param name="own">Where it serves its own protocol.</param>
     /// <param name="store">Its volumes, if it has a store of them already.</param>
     /// <param name="keys">Its passphrases of volumes; null for none.</param>
+    /// <param name="vhost">Its vhost-user sockets; null for none.</param>
     /// <exception cref="OperatorException">A port or socket that the operator has named cannot be had.</exception>
     public GatewayApi(
         DaemonContext context,
@@ -47,7 +48,8 @@ internal sealed class GatewayApi : IAsyncDisposable
         string role,
         NodeAddress own,
         VolumeStore? store = null,
-        IVolumeKeys? keys = null
+        IVolumeKeys? keys = null,
+        IVhostSockets? vhost = null
     )
     {
         _context = context;
@@ -60,6 +62,7 @@ internal sealed class GatewayApi : IAsyncDisposable
             store: store,
             keys: keys
         );
+        _services.Context.VhostSockets = vhost;
 
         // Without identities everybody who reaches the API may do everything, so it does not follow the gateway's own
         // port onto the network.

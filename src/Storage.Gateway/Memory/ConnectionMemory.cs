@@ -97,6 +97,16 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
     /// <summary>Whether <see cref="TryTake"/> can succeed for so many bytes.</summary>
     public bool MayTry(long bytes) => WaitsAt is null && (Held == 0 || Held + bytes <= most);
 
+    /// <summary>Gives back what was lent for a request that has waited, and that will not be tried again.</summary>
+    public void ReturnUntaken()
+    {
+        if (_hasWaited)
+        {
+            using RequestMemory.Guard guard = _shared.Enter();
+            ReturnReady();
+        }
+    }
+
     /// <summary>Gives memory back.</summary>
     public void Give(long bytes)
     {

@@ -20,6 +20,9 @@ public sealed class RequestMemory(long limit, IdleWatch? idle = null)
     /// <summary>What a gateway has unless it is told otherwise.</summary>
     public const long DefaultBytes = 1L << 30;
 
+    /// <summary>What a client may have waiting before a volume's limits, because the memory is for all.</summary>
+    public const long MostHeldBack = 4 << 20;
+
     // With several loops, a busy connection borrows in steps of this size, so that few requests need the lock.
     private const long SharedStep = 1 << 20;
 
@@ -60,6 +63,13 @@ public sealed class RequestMemory(long limit, IdleWatch? idle = null)
 
     /// <summary>The budget of connections that have no volume.</summary>
     internal MemoryBudget Whole => _whole;
+
+    /// <summary>The bytes that zeroing or discarding a range counts for. It brings no data, but queues operations
+    /// before those of other clients, so a client has only a few long ones under way.</summary>
+    /// <param name="length">The range's bytes.</param>
+    /// <param name="writesZeroes">The range is written, and not freed.</param>
+    public static long CostOfRange(long length, bool writesZeroes) =>
+        writesZeroes ? Math.Min(length, LeastBytes / 2) : Math.Min(length / 64, 4 << 20);
 
     /// <summary>A request has got so many bytes, of its connection's own or borrowed ones.</summary>
     internal void NoteRequest(long bytes) => idle?.Note(bytes);

@@ -174,10 +174,8 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
     )
     {
         VolumeSession volume = await OpenByNameAsync(target, initiator, cancellation);
-        if (volume.Open.Volume.Lock is { State: VolumeLockState.Lost })
+        if (volume.EndIfFencedBefore())
         {
-            volume.Open.Volume.Lose(); // it was fenced under its NBD clients, who keep it open
-            volume.Dispose();
             volume = await OpenByNameAsync(target, initiator, cancellation);
         }
 

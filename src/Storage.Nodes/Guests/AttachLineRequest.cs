@@ -19,6 +19,12 @@ public sealed partial record AttachLineRequest
     /// <summary>The release of the hypervisor's libvirt; null if it is not known.</summary>
     public Version? Libvirt { get; init; }
 
+    /// <summary>The disk is served by vhost-user-blk, and not by NBD.</summary>
+    public bool IsVhost { get; init; }
+
+    /// <summary>The release of the hypervisor's QEMU, which only vhost asks for; null if it is not known.</summary>
+    public Version? Qemu { get; init; }
+
     /// <summary>HOST or HOST:PORT.</summary>
     public string? Gateway { get; init; }
 
@@ -60,6 +66,7 @@ public sealed partial record AttachLineRequest
                 ? "--gateway takes HOST or HOST:PORT, as in 10.0.0.11 or [fd00::11]:10809."
             : PathProblem("--socket", Socket, LongestSocketBytes)
                 ?? PathProblem("--certificates", Certificates, LongestPathBytes);
+        problem ??= IsVhost ? VhostProblem(namesTls) : null;
         if (problem is not null)
         {
             throw new OperatorException(problem);
@@ -71,6 +78,16 @@ public sealed partial record AttachLineRequest
         !IsHost(Gateway!) && NodeAddress.TryParse(Gateway!, out NodeAddress address)
             ? address
             : new NodeAddress(Gateway!.Trim('[', ']'), NbdPort);
+
+    private string? VhostProblem(bool namesTls) =>
+        namesTls || IsPlain || Socket is not null || Gateway is not null
+            ? "--vhost uses this machine's gateway, without TLS: leave out --gateway, --socket and the options of TLS."
+        : ReconnectDelay is not null
+            ? "with --vhost, requests wait for as long as it takes: leave out --reconnect-delay."
+        : Target is ['s', ..] ? "--vhost makes a virtio disk: --target takes vda, vdb, …."
+        : Libvirt is not null && Libvirt < VhostDisk.LeastLibvirt
+            ? $"--vhost needs libvirt {VhostDisk.LeastLibvirt}, and this is {Libvirt}."
+        : null;
 
     // IPAddress also takes "[::1]:80", and a zone of any characters.
     private static bool IsHost(string text) =>

@@ -42,7 +42,55 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
             return line;
         }
 
-        line.Arguments.Add(disk.ToQemuArguments());
+        return WithArguments(line, disk.ToQemuArguments());
+    }
+
+    /// <summary>Has this machine's gateway make a vhost-user socket, and writes a disk that uses it.</summary>
+    /// <exception cref="OperatorException">The request is wrong, guests cannot use the volume, or the gateway has made
+    /// no socket.</exception>
+    public static async Task<AttachLine> WriteVhostAsync(
+        Volume volume,
+        AttachLineRequest request,
+        LocalGateway gateway,
+        CancellationToken cancellation
+    )
+    {
+        request.Check();
+        RefuseUnusable(volume);
+        var wanted = new AddVhostSocketRequest { Volume = volume.FullName, ReadOnly = request.IsReadOnly };
+        VhostSocket socket = await gateway.CallAsync(
+            (api, call) => api.AddVhostSocketAsync(wanted, call),
+            cancellation
+        );
+        var disk = new VhostDisk(socket.Path, GuestDisk.SerialOf(volume.Uuid, volume.SnapshotId));
+        string sharing = request.IsForLibvirt
+            ? "<memoryBacking><source type='memfd'/><access mode='shared'/></memoryBacking>"
+            : "-m 1G -object memory-backend-memfd,id=ram,size=1G -machine memory-backend=ram";
+        var line = new AttachLine
+        {
+            Volume = volume.FullName,
+            Serial = disk.Serial,
+            ReadOnly = socket.ReadOnly,
+            Socket = socket.Path,
+            Advice = { AdviceOnVolume(volume), $"the guest's memory must be shared, as with {sharing}" },
+        };
+        if (request.IsForLibvirt)
+        {
+            line.Text = disk.ToLibvirtXml(request.Target ?? "vda");
+            return line;
+        }
+
+        if (request.Qemu is null)
+        {
+            line.Advice.Add("no QEMU was found here, so this is for 9.2 or later; older ones take reconnect=1");
+        }
+
+        return WithArguments(line, disk.ToQemuArguments(request.Qemu));
+    }
+
+    private static AttachLine WithArguments(AttachLine line, IEnumerable<string> arguments)
+    {
+        line.Arguments.Add(arguments);
         line.Text = string.Join(' ', line.Arguments.Select(ShellWord.Quote));
         if (line.Arguments.Any(word => ShellWord.Quote(word) != word))
         {

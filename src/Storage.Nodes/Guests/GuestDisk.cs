@@ -1,8 +1,7 @@
 using System.Security;
-using System.Security.Cryptography;
-using System.Text;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Gateway;
 using static System.FormattableString;
 
 namespace Storage.Nodes.Guests;
@@ -43,12 +42,8 @@ public sealed record GuestDisk(string Export, string Serial)
 
     private long DelaySeconds => (long)ReconnectDelay.TotalSeconds;
 
-    /// <summary>Makes a serial number of 20 hexadecimal digits, which fill virtio-blk's field. It stays the same when
-    /// the volume is renamed or moved.</summary>
-    /// <param name="uuid">The volume's UUID.</param>
-    /// <param name="snapshotId">The snapshot's id; 0 for the volume itself.</param>
-    public static string SerialOf(string uuid, ulong snapshotId) =>
-        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Invariant($"{uuid}/{snapshotId}"))), 0, 10);
+    /// <inheritdoc cref="DiskSerial.Of"/>
+    public static string SerialOf(string uuid, ulong snapshotId) => DiskSerial.Of(uuid, snapshotId);
 
     /// <summary>QEMU's arguments, not quoted for a shell. Their ids differ from those of any other disk.</summary>
     public IReadOnlyList<string> ToQemuArguments()
@@ -123,7 +118,7 @@ public sealed record GuestDisk(string Export, string Serial)
     internal static bool KnowsReconnect(Version? libvirt) => libvirt is null || libvirt >= s_reconnect;
 
     // A single comma would begin the next option.
-    private static string Value(string text) => text.Replace(",", ",,", StringComparison.Ordinal);
+    internal static string Value(string text) => text.Replace(",", ",,", StringComparison.Ordinal);
 
     private static string Text(string text) => SecurityElement.Escape(text);
 }

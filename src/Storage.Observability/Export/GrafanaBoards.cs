@@ -73,6 +73,7 @@ public static class GrafanaBoards
                 Rate("Volumes: requests", "iops", "pool, namespace, volume", "storage_volume_operations_total{#}"),
                 Rate("Volumes: throughput", "binBps", "pool, namespace, volume", "storage_volume_bytes_total{#}"),
                 Slowest("NBD latency", "op", "storage_nbd_request_seconds_bucket{#}"),
+                Slowest("vhost latency", "op", "storage_vhost_request_seconds_bucket{#}"),
                 Sum("Volumes: space", "bytes", "pool, namespace, volume", "storage_volume_used_bytes{#}"),
                 Rate("Buckets: requests", "reqps", "bucket", "storage_bucket_requests_total{#}"),
                 Rate("Users: throughput", "binBps", "user", "storage_bucket_bytes_total{#}"),

@@ -134,9 +134,12 @@ public sealed class WriteBackVolume : VolumeLayer
         VolumeRead into,
         CancellationToken cancellation
     ) =>
-        await _unflushed.SettleAsync(offset, length) == ResultCode.Ok
-            ? await Below.ReadAsync(offset, length, into, cancellation)
-            : ResultCode.IoError;
+        await _unflushed.SettleAsync(offset, length) switch
+        {
+            ResultCode.Ok => await Below.ReadAsync(offset, length, into, cancellation),
+            ResultCode.NoSpace => ResultCode.NoSpace, // so the protocol knows that a repetition can succeed
+            _ => ResultCode.IoError,
+        };
 
     private async ValueTask<ResultCode> WriteLaterAsync(long offset, BufferSegment data, CancellationToken cancellation)
     {

@@ -42,11 +42,29 @@ public sealed class VolumeLookup(VolumeStore store)
             return null;
         }
 
-        if (await FollowAsync(place, cancellation) is { } here)
+        try
         {
-            return here;
+            if (await FollowAsync(place, cancellation) is { } here)
+            {
+                return here;
+            }
+        }
+        catch (SilentPoolException)
+        {
+            // Only a caller within a round gets here. A volume must not depend on a pool that it has left.
+            if (await FindMovedAsync(place, cancellation) is { } moved)
+            {
+                return moved;
+            }
+
+            throw;
         }
 
+        return await FindMovedAsync(place, cancellation);
+    }
+
+    private async Task<FoundVolume?> FindMovedAsync(VolumePlace place, CancellationToken cancellation)
+    {
         ClusterMap map = await store.Client.ConfirmMapAsync(cancellation);
         using var round = new PoolRound(store);
         List<FoundVolume> answers = await round.EachAsync(

@@ -84,6 +84,7 @@ public sealed class VolumeModelTests : IDisposable
                 new(3, MirrorAsync),
                 new(6, AttachAsync, InShortRun: 0),
                 new(6, ExportAsync),
+                new(5, UseRingAsync),
                 new(8, TwoAtOnceAsync),
                 new(1, KillTheGatewayAsync),
                 new(1, StartOverAsync),
@@ -423,6 +424,8 @@ public sealed class VolumeModelTests : IDisposable
 
     private async Task ExportAsync() =>
         await new VolumeTargetSteps(_run, _checker, _site, _commands).ExportAndUseAsync(await PickAsync());
+
+    private async Task UseRingAsync() => await new VolumeVhostSteps(_run, _checker, _site).UseAsync(await PickAsync());
 
     private async Task TwoAtOnceAsync()
     {

@@ -230,6 +230,14 @@ def soaks(seed: int) -> list[Soak]:
             [*LINUX_GUEST, disk(7)],
         ),
         Soak(
+            "vhost",
+            "[ROUNDS] [SEED]",
+            "A guest verifies its vhost-user disk while its gateway is killed, the volume grows and moves, and the "
+            "guest migrates: by default in 3 rounds.",
+            [Run(5, [3, seed])],
+            [*SMALL_GUEST, *debian("fio"), disk(4)],
+        ),
+        Soak(
             "kubernetes",
             "[STEP…]",
             "Runs the CSI driver with a real control plane, kubelet and sidecars.",

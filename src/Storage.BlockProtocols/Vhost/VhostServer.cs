@@ -1,0 +1,192 @@
+using System.Net.Sockets;
+using System.Runtime.CompilerServices;
+using System.Text;
+using Microsoft.Win32.SafeHandles;
+using Storage.Gateway;
+using Storage.Reactor;
+using Storage.Reactor.Files;
+using Storage.Reactor.Metrics;
+using Storage.Reactor.Sockets;
+
+namespace Storage.Vhost;
+
+/// <summary>Serves volumes to the guests of this machine by vhost-user-blk. The sockets' files are all its state: they
+/// stay when it ends, and the next server listens at each of them again. Used on the gateway's first loop.</summary>
+public sealed class VhostServer : IVhostSockets, IDisposable
+{
+    private const int LongestPath = 107; // sockaddr_un
+    private const UnixFileMode OwnerAndGroup =
+        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite;
+
+    private readonly VhostLoop _first;
+    private readonly PerLoop<VhostLoop> _loops;
+    private readonly Dictionary<VhostExport, Listening> _sockets = [];
+    private bool _isClosed;
+
+    /// <summary>Listens at the sockets that the folder has. One that fails is reported and left out.</summary>
+    /// <param name="loop">The gateway's first loop.</param>
+    /// <param name="core">That loop's core.</param>
+    /// <param name="options">Settings.</param>
+    public VhostServer(ReactorLoop loop, GatewayCore core, VhostOptions options)
+    {
+        _first = new VhostLoop(loop, core, options);
+        _loops = new(_first, other => new VhostLoop(other.Thread.Loop, other.Core, options));
+        string[] files = Directory.Exists(Folder) ? Directory.GetFiles(Folder, "*", new EnumerationOptions()) : [];
+        foreach (
+            VhostExport export in files.Select(Path.GetFileName).Select(VhostExport.TryParse!).OfType<VhostExport>()
+        )
+        {
+            try
+            {
+                Listen(export);
+            }
+            catch (IOException e)
+            {
+                options.Warn(e.Message);
+            }
+        }
+    }
+
+    /// <inheritdoc/>
+    public IReadOnlyCollection<VhostExport> Exports => _sockets.Keys;
+
+    private string Folder => _first.Options.Folder;
+
+    /// <inheritdoc/>
+    public VhostSocketState StateOf(VhostExport export)
+    {
+        List<StrongBox<VhostConnection?>> guests = _sockets.GetValueOrDefault(export)?.Guests ?? [];
+        string? problem = guests.Select(guest => guest.Value?.Problem).FirstOrDefault(text => text is not null);
+        return new VhostSocketState(PathOf(export), guests.Count, problem);
+    }
+
+    /// <inheritdoc/>
+    public async Task AddAsync(VhostExport export)
+    {
+        ObjectDisposedException.ThrowIf(_isClosed, this);
+        if (!_sockets.ContainsKey(export) || !File.Exists(PathOf(export)))
+        {
+            Listen(export);
+        }
+
+        // A guest that starts with its machine needs the socket after a power cut too.
+        await _first.Core.Options.Cpu.RunAsync(() =>
+        {
+            WholeFile.SyncFolder(Folder);
+            return true;
+        });
+    }
+
+    /// <inheritdoc/>
+    public void Remove(VhostExport export)
+    {
+        if (_sockets.Remove(export, out Listening? socket))
+        {
+            socket.Listener.Dispose();
+            File.Delete(PathOf(export));
+        }
+    }
+
+    /// <summary>Adds the figures of all loops to a page of metrics, which is to be added up afterwards.</summary>
+    public Task WriteMetricsAsync(MetricPage page)
+    {
+        _first.WriteMetrics(page);
+        return _loops.VisitOthersAsync(other => other.WriteMetrics(page));
+    }
+
+    /// <summary>Answers the requests in flight, and then disposes of the server. Its guests can then be migrated or
+    /// saved while they have no gateway.</summary>
+    /// <param name="patience">How long the requests may take.</param>
+    public async Task CloseAsync(TimeSpan patience)
+    {
+        Task<bool[]> others = _loops.AskOthersAsync(other => other.DrainAsync(patience));
+        if (!await _first.DrainAsync(patience) | (await others).Contains(false))
+        {
+            _first.Options.Warn("vhost guests have unanswered requests: migrate none before this gateway runs again");
+        }
+
+        Dispose();
+    }
+
+    /// <summary>Stops listening, and closes all connections. The next server repeats their unanswered requests.
+    /// </summary>
+    public void Dispose()
+    {
+        _isClosed = true;
+        _sockets.Values.ToList().ForEach(socket => socket.Listener.Dispose());
+        _first.Dispose();
+        _loops.CloseOthers();
+    }
+
+    private string PathOf(VhostExport export) => Path.Combine(Folder, export.FileName);
+
+    // The new socket takes the old one's place by a rename, so that no crash loses the name.
+    private void Listen(VhostExport export)
+    {
+        string path = PathOf(export);
+        if (Encoding.UTF8.GetByteCount(path) > LongestPath)
+        {
+            throw new IOException(
+                $"{path} is longer than the {LongestPath} bytes that a socket's path may have; start the gateway with "
+                    + "a shorter --vhost-folder"
+            );
+        }
+
+        string fresh = Path.Combine(Folder, "vhost.new");
+        Listening? old = _sockets.GetValueOrDefault(export);
+        List<StrongBox<VhostConnection?>> guests = old?.Guests ?? [];
+        StreamListener? listener = null;
+        try
+        {
+            Directory.CreateDirectory(Folder);
+            File.Delete(fresh);
+            listener = StreamListener.ForDescriptors(_first.Loop, new UnixDomainSocketEndPoint(fresh), socket =>
+                ServeAsync(export, socket, guests).Watch(failure => _first.Options.Warn($"{path}: {failure}"))
+            );
+            File.SetUnixFileMode(fresh, OwnerAndGroup);
+            File.Move(fresh, path, overwrite: true);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            listener?.Dispose();
+            throw new IOException($"cannot listen at {path}: {e.Message}", e);
+        }
+
+        old?.Listener.Dispose();
+        _sockets[export] = new Listening(listener, guests);
+    }
+
+    private async Task ServeAsync(VhostExport export, SafeFileHandle socket, List<StrongBox<VhostConnection?>> guests)
+    {
+        if (guests.Count >= _first.Options.MostGuestsPerSocket)
+        {
+            socket.Dispose();
+            _first.Options.Warn($"{PathOf(export)} has {guests.Count} connections, and refuses one more");
+            return;
+        }
+
+        var guest = new StrongBox<VhostConnection?>();
+        guests.Add(guest);
+        using VolumeHome? home = _first.Core.Loop?.All.Claim(export.Volume);
+        try
+        {
+            GatewayLoop? loop = home is null ? null : await home.GetLoopAsync();
+            await (loop is null ? ServeOn(_first) : loop.Thread.InvokeAsync(() => ServeOn(_loops.On(loop))));
+        }
+        catch (IOException e) when (guest.Value is null)
+        {
+            socket.Dispose();
+            _first.Options.Warn($"{PathOf(export)}: {e.Message}");
+        }
+        finally
+        {
+            guests.Remove(guest);
+        }
+
+        Task ServeOn(VhostLoop loop) => loop.ServeAsync(export, socket, connection => guest.Value = connection);
+    }
+
+    /// <param name="Listener">The socket.</param>
+    /// <param name="Guests">A box for each connection, which its loop fills.</param>
+    private sealed record Listening(StreamListener Listener, List<StrongBox<VhostConnection?>> Guests);
+}

@@ -1,0 +1,171 @@
+using Storage.Block;
+using Storage.Gateway;
+using Storage.Messaging;
+using Storage.Tests.Kit.Vhost;
+using Xunit;
+using static Storage.Tests.Kit.Gateway.LoopsWorld;
+using static Storage.Tests.Kit.Vhost.GuestRing;
+
+namespace Storage.Vhost.Tests;
+
+/// <summary>A guest keeps its disk through what can pass, and gets errors for what cannot.</summary>
+public sealed class VhostTroubleTests : IDisposable
+{
+    private const long SecondObject = (4 << 20) / 512;
+    private static readonly VolumeName s_name = VolumeName.Parse("disk");
+    private readonly VhostWorld _world = new();
+    private readonly VhostExport _export;
+
+    public VhostTroubleTests() => _export = _world.Export("disk");
+
+    public void Dispose() => _world.Dispose();
+
+    [Fact]
+    public void TheNextServerRepeatsExactlyWhatWasNotAnswered()
+    {
+        VhostFrontEnd guest = _world.Connect(_export).Start();
+        GuestRing ring = guest.Rings[0];
+        (Task arrived, Action release) = _world.HoldNextWrite();
+        ring.Submit(1, Write, 0, Pattern(4096, 1));
+        Until(() => arrived.IsCompleted);
+        Assert.Equal(0, ring.Run(Write, SecondObject, Pattern(4096, 2)));
+
+        _world.Restart();
+        ring.Prepare(0, Write, SecondObject, Pattern(4096, 9)); // the answered one's descriptors are the guest's again
+        ring.Submit(2, Write, 8, Pattern(4096, 3));
+        release();
+        guest.Connect().Start();
+        Assert.Equal([(1, 0, 1), (2, 0, 1)], [ring.Reap(), ring.Reap()]);
+        Assert.Equal([.. Pattern(4096, 1), .. Pattern(4096, 3)], ring.Load(0, 8192));
+        Assert.Equal(Pattern(4096, 2), ring.Load(SecondObject, 4096));
+        Assert.Equal(5, ring.Stop());
+    }
+
+    [Fact]
+    public async Task AQueueStopsOnlyAfterItsLastAnswer()
+    {
+        GuestRing ring = _world.Connect(_export).Start().Rings[0];
+        (Task arrived, Action release) = _world.HoldNextWrite();
+        ring.Submit(1, Write, 0, Pattern(4096, 1));
+        Until(() => arrived.IsCompleted);
+        Task<(int, int)> stopping = Task.Run(() => (ring.Stop(), (int)ring.UsedIndex));
+        _world.Connect(_export).Start().Rings[0].Load(SecondObject, 512); // many passes of the same loop
+        release();
+        Assert.Equal((1, 1), await stopping);
+    }
+
+    [Fact]
+    public void AStopLeavesNoRequestInTheRing()
+    {
+        VhostFrontEnd guest = _world.Connect(_export).Start();
+        guest.ReadSize();
+        guest.Ask(18, [0]); // as QEMU, which disables a queue first
+        guest.Rings[0].Submit(1, Write, 0, Pattern(4096, 1));
+        Assert.Equal(1, guest.Rings[0].Stop());
+        Assert.Equal((1, 0, 1), guest.Rings[0].Reap());
+    }
+
+    [Fact]
+    public async Task AServerThatEndsInOrderAnswersWhatItHasTakenAndTakesNoMore()
+    {
+        GuestRing ring = _world.Connect(_export).Start().Rings[0];
+        (Task arrived, Action release) = _world.HoldNextWrite();
+        ring.Submit(1, Write, 0, Pattern(4096, 1));
+        Until(() => arrived.IsCompleted);
+        Task closing = _world.Gateway.Run<Task>(() => _world.Server.CloseAsync(TimeSpan.FromSeconds(30)));
+        ring.Submit(2, Write, SecondObject, Pattern(4096, 2));
+        release();
+        await closing;
+        Assert.Equal((1, 0, 1), ring.Reap());
+        Assert.Equal(1, ring.UsedIndex);
+    }
+
+    [Fact]
+    public void AWriteWaitsForSpaceWhileReadsGoOnButAStopDoesNotWaitForEver()
+    {
+        _world.Restart(patienceSeconds: 0.05);
+        GuestRing ring = _world.Connect(_export).Start().Rings[0];
+        int refusals = 0;
+        _world.Gateway.Client.Fault = Full;
+        ring.Submit(1, Write, 0, Pattern(4096, 1));
+        Until(() => refusals > 2 && _world.StateOf(_export).Problem == "its writes wait for space");
+        ring.Load(SecondObject, 512);
+        _world.Gateway.Client.Fault = null;
+        Assert.Equal((1, 0, 1), ring.Reap());
+        Assert.Equal(Pattern(4096, 1), ring.Load(0, 4096));
+
+        (refusals, _world.Gateway.Client.Fault) = (0, Full);
+        ring.Submit(1, Write, 0, Pattern(4096, 2));
+        Until(() => refusals > 0);
+        Assert.Equal(4, ring.Stop());
+        Assert.Equal((1, 1, 1), ring.Reap());
+
+        ResultCode Full(long pool, string name, ObjectOperation operation) =>
+            VhostWorld.IsDataWrite(name, operation) && ++refusals > 0 ? ResultCode.NoSpace : ResultCode.Ok;
+    }
+
+    [Fact]
+    public void AHypervisorIsAnsweredWhileTheClusterIsSilentAndThenHearsOfTheSize()
+    {
+        var silence = new TaskCompletionSource();
+        _world.Gateway.Client.Gate = (_, _, _) => silence.Task;
+        VhostFrontEnd guest = _world.Connect(_export).Start();
+        guest.Rings[0].Submit(0, Write, 0, Pattern(4096, 1));
+        silence.SetResult();
+        Assert.Equal((0, 0, 1), guest.Rings[0].Reap());
+        byte[] message = new byte[12];
+        guest.FromServer!.Receive(message);
+        Assert.Equal([2, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0], message);
+        Assert.Equal(64 << 20, guest.ReadSize());
+    }
+
+    [Fact]
+    public void AVolumeThatHasFailedIsOpenedAgainUnderTheGuest()
+    {
+        _world.Gateway.Core.ContainFailures((_, failure) => _world.Gateway.Warnings.Enqueue(failure.Message));
+        GuestRing ring = _world.Connect(_export).Start().Rings[0];
+        int writes = 0;
+        _world.Gateway.Client.Fault = (_, name, operation) =>
+            VhostWorld.IsDataWrite(name, operation) && ++writes == 1
+                ? throw new InvalidCastException("a bug")
+                : ResultCode.Ok;
+        Assert.Equal(0, ring.Run(Write, 0, Pattern(4096, 1)));
+        Assert.Contains("a bug", _world.Gateway.Warnings);
+        Assert.Equal(Pattern(4096, 1), ring.Load(0, 4096));
+    }
+
+    [Fact]
+    public void AGuestThatWasFencedNeverWritesAgain()
+    {
+        VhostFrontEnd guest = _world.Connect(_export).Start();
+        GuestRing ring = guest.Rings[0];
+        Assert.Equal(0, ring.Run(Write, 0, Pattern(4096, 1)));
+        _world.Gateway.Client.Fault = (_, name, operation) =>
+            VhostWorld.IsDataWrite(name, operation) ? ResultCode.Blocklisted : ResultCode.Ok;
+        Assert.Equal(1, ring.Run(Write, 0, Pattern(4096, 2)));
+        _world.Gateway.Client.Fault = null;
+        Assert.Equal(1, ring.Run(Write, 0, Pattern(4096, 2)));
+        _world.Restart();
+        guest.Connect().Start();
+        Assert.Equal(1, ring.Run(Write, 0, Pattern(4096, 2)));
+        Assert.Contains("fenced", _world.StateOf(_export).Problem);
+        Assert.Equal(1, _world.Metric("unserved_connections"));
+        Assert.Equal(Pattern(4096, 1), _world.Connect(_export).Start().Rings[0].Load(0, 4096));
+    }
+
+    [Fact]
+    public void ASocketFollowsItsVolumeAndNotItsName()
+    {
+        VolumeStore store = _world.Gateway.Store;
+        _world.Run(async () => await store.RenameAsync(s_name, VolumeName.Parse("other")));
+        _world.Run(async () => await store.CreateAsync(s_name, 1 << 20));
+        VhostFrontEnd guest = _world.Connect(_export);
+        Assert.Equal(64 << 20, guest.ReadSize());
+        guest.HangUp();
+        Until(() => _world.Gateway.Loops.Volumes == 0);
+
+        _world.Run(async () => await store.RemoveAsync(VolumeName.Parse("other")));
+        Assert.Throws<IOException>(() => guest.Connect().ReadSize());
+        Assert.Contains(_world.Gateway.Warnings, warning => warning.EndsWith("was removed", StringComparison.Ordinal));
+    }
+}

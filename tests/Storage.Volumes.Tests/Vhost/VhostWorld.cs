@@ -1,0 +1,79 @@
+using Storage.Gateway;
+using Storage.Messaging;
+using Storage.Tests.Kit.Gateway;
+using Storage.Tests.Kit.Vhost;
+using Xunit;
+
+namespace Storage.Vhost.Tests;
+
+/// <summary>A vhost server on several loops. At the end it has met no exception, and holds no volume or memory.
+/// </summary>
+internal sealed class VhostWorld : IDisposable
+{
+    private readonly string _folder = Directory.CreateTempSubdirectory("vhost").FullName;
+    private readonly List<VhostFrontEnd> _guests = [];
+
+    public VhostWorld() => Restart();
+
+    public LoopsWorld Gateway { get; } = new();
+
+    public VhostServer Server { get; private set; } = null!;
+
+    public static bool IsDataWrite(string name, ObjectOperation operation) =>
+        operation.IsWrite && name.Contains("data.", StringComparison.Ordinal);
+
+    public void Restart(double patienceSeconds = 30)
+    {
+        var options = new VhostOptions(_folder)
+        {
+            HostNames = ["here"],
+            Retry = TimeSpan.FromMilliseconds(10),
+            Patience = TimeSpan.FromSeconds(patienceSeconds),
+            Warn = Gateway.Warnings.Enqueue,
+        };
+        Server = Gateway.Run(() =>
+        {
+            Server?.Dispose();
+            return new VhostServer(Gateway.First.Loop, Gateway.Core, options);
+        });
+    }
+
+    public VhostExport Export(string volume) => new(Gateway.Create(volume).Uuid, 0, false);
+
+    /// <summary>A hypervisor that has connected, and has not started its queues.</summary>
+    public VhostFrontEnd Connect(VhostExport export, int queues = 1)
+    {
+        Run(() => Server.AddAsync(export));
+        _guests.Add(new VhostFrontEnd(StateOf(export).Path, queues));
+        return _guests[^1].Connect();
+    }
+
+    public VhostSocketState StateOf(VhostExport export) => Gateway.Run(() => Server.StateOf(export));
+
+    public double Metric(string name) => Gateway.Metric($"storage_vhost_{name}", Server.WriteMetricsAsync).Single();
+
+    public void Run(Func<Task> work) =>
+        Gateway.Run(async () =>
+        {
+            await work();
+            return true;
+        });
+
+    /// <summary>Holds the next write of data back in the cluster.</summary>
+    public (Task Arrived, Action Release) HoldNextWrite()
+    {
+        (TaskCompletionSource arrived, TaskCompletionSource released) = (new(), new());
+        Gateway.Client.Gate = (_, name, operation) =>
+            IsDataWrite(name, operation) && arrived.TrySetResult() ? released.Task : Task.CompletedTask;
+        return (arrived.Task, released.SetResult);
+    }
+
+    public void Dispose()
+    {
+        _guests.ForEach(guest => guest.Dispose());
+        using LoopsWorld gateway = Gateway;
+        Assert.True(Metric("failures_total") == 0, string.Join('\n', gateway.Warnings));
+        gateway.Stop(Server);
+        Directory.Delete(_folder, recursive: true);
+    }
+}
