@@ -8,6 +8,9 @@ namespace Storage.Nodes.Administration;
 /// <summary>Ends an upgrade, so that daemons write this release's formats.</summary>
 public static class UpgradeFinishing
 {
+    // The daemon that was restarted last tells its release only with its first statistics.
+    private static readonly TimeSpan s_firstReports = TimeSpan.FromSeconds(6);
+
     /// <summary>Asks the monitors, and looks into the map whether it is done.</summary>
     /// <param name="admin">The monitors.</param>
     /// <param name="client">Gives the map.</param>
@@ -19,7 +22,12 @@ public static class UpgradeFinishing
         CancellationToken cancellation
     )
     {
-        ChangeReply reply = await admin.FinishUpgradeAsync(new FinishUpgradeRequest(), cancellationToken: cancellation);
+        ChangeReply reply = await Polling.WhenAllowedAsync(
+            () => admin.FinishUpgradeAsync(new FinishUpgradeRequest(), cancellationToken: cancellation),
+            s_firstReports,
+            null,
+            cancellation
+        );
 
         // A leader of an older release knows no newer formats, and so answers that all is done.
         ClusterMap map = await client.WaitForMapAsync(new Epoch(reply.Epoch), cancellation);
