@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Storage.Cluster;
 using Storage.Reactor;
 using Storage.Wire;
@@ -132,7 +131,10 @@ public sealed class Transaction
         .. Enumerable.Range(0, 128).Select(letter => ((char)letter).ToString()),
     ];
     private const int KeptValueBytes = 4 << 10;
-    private readonly List<TransactionStep> _steps = [];
+
+    // Steps are large and hold references, so they are filled where they lie. Those beyond the count are all zeroes.
+    private TransactionStep[] _steps = [];
+    private int _count;
     private int _dataLength;
 
     // Attributes' values, for as long as the steps stand. One that is outgrown stays with the steps that point to it.
@@ -140,10 +142,10 @@ public sealed class Transaction
     private int _valuesLength;
 
     /// <summary>The steps in order.</summary>
-    public ReadOnlySpan<TransactionStep> Steps => CollectionsMarshal.AsSpan(_steps);
+    public ReadOnlySpan<TransactionStep> Steps => _steps.AsSpan(0, _count);
 
     /// <summary>Number of steps.</summary>
-    public int Count => _steps.Count;
+    public int Count => _count;
 
     /// <summary>Bytes of data in all Write steps.</summary>
     public int DataLength => _dataLength;
@@ -151,15 +153,7 @@ public sealed class Transaction
     /// <summary>Creates an object if it does not exist.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
-    public void Touch(CollectionId collection, ObjectId id) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.Touch,
-                Collection = collection,
-                Object = id,
-            }
-        );
+    public void Touch(CollectionId collection, ObjectId id) => Add(TransactionCode.Touch, collection, id);
 
     /// <summary>Writes data. Takes a reference on the buffer.</summary>
     /// <param name="collection">The collection.</param>
@@ -170,17 +164,8 @@ public sealed class Transaction
     {
         data.Buffer?.Retain();
         _dataLength = checked(_dataLength + data.Length);
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.Write,
-                Collection = collection,
-                Object = id,
-                Offset = offset,
-                Length = data.Length,
-                Data = data,
-            }
-        );
+        ref TransactionStep step = ref Add(TransactionCode.Write, collection, id);
+        (step.Offset, step.Length, step.Data) = (offset, data.Length, data);
     }
 
     /// <summary>Asks the store to give the blocks of all writes so far their places on the disk at once, however small
@@ -189,7 +174,7 @@ public sealed class Transaction
     /// from format level 5 on: older releases refuse such a step.</summary>
     public void PlaceWritesAtOnce()
     {
-        foreach (ref TransactionStep step in CollectionsMarshal.AsSpan(_steps))
+        foreach (ref TransactionStep step in _steps.AsSpan(0, _count))
         {
             step.IsPlacedAtOnce = step.Code == TransactionCode.Write;
         }
@@ -200,60 +185,30 @@ public sealed class Transaction
     /// <param name="id">The object.</param>
     /// <param name="offset">First byte.</param>
     /// <param name="length">Bytes.</param>
-    public void Zero(CollectionId collection, ObjectId id, long offset, long length) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.Zero,
-                Collection = collection,
-                Object = id,
-                Offset = offset,
-                Length = length,
-            }
-        );
+    public void Zero(CollectionId collection, ObjectId id, long offset, long length)
+    {
+        ref TransactionStep step = ref Add(TransactionCode.Zero, collection, id);
+        (step.Offset, step.Length) = (offset, length);
+    }
 
     /// <summary>Sets an object's length.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
     /// <param name="size">The new length in bytes.</param>
     public void Truncate(CollectionId collection, ObjectId id, long size) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.Truncate,
-                Collection = collection,
-                Object = id,
-                Offset = size,
-            }
-        );
+        Add(TransactionCode.Truncate, collection, id).Offset = size;
 
     /// <summary>Removes an object.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
-    public void Remove(CollectionId collection, ObjectId id) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.Remove,
-                Collection = collection,
-                Object = id,
-            }
-        );
+    public void Remove(CollectionId collection, ObjectId id) => Add(TransactionCode.Remove, collection, id);
 
     /// <summary>Copies an object, replacing the destination.</summary>
     /// <param name="collection">The collection of both.</param>
     /// <param name="source">The object to copy.</param>
     /// <param name="destination">The copy.</param>
     public void Clone(CollectionId collection, ObjectId source, ObjectId destination) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.Clone,
-                Collection = collection,
-                Object = source,
-                Destination = destination,
-            }
-        );
+        Add(TransactionCode.Clone, collection, source).Destination = destination;
 
     /// <summary>Copies a range of data.</summary>
     /// <param name="collection">The collection of both.</param>
@@ -269,105 +224,63 @@ public sealed class Transaction
         long offset,
         long length,
         long destinationOffset
-    ) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.CloneRange,
-                Collection = collection,
-                Object = source,
-                Destination = destination,
-                Offset = offset,
-                Length = length,
-                DestinationOffset = destinationOffset,
-            }
+    )
+    {
+        ref TransactionStep step = ref Add(TransactionCode.CloneRange, collection, source);
+        (step.Destination, step.Offset, step.Length, step.DestinationOffset) = (
+            destination,
+            offset,
+            length,
+            destinationOffset
         );
+    }
 
     /// <summary>Moves an object, replacing what has the new name.</summary>
     /// <param name="collection">The collection it is in.</param>
     /// <param name="source">The object.</param>
     /// <param name="destinationCollection">The collection it goes to.</param>
     /// <param name="destination">Its new id.</param>
-    public void Move(
-        CollectionId collection,
-        ObjectId source,
-        CollectionId destinationCollection,
-        ObjectId destination
-    ) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.Move,
-                Collection = collection,
-                Object = source,
-                DestinationCollection = destinationCollection,
-                Destination = destination,
-            }
-        );
+    public void Move(CollectionId collection, ObjectId source, CollectionId destinationCollection, ObjectId destination)
+    {
+        ref TransactionStep step = ref Add(TransactionCode.Move, collection, source);
+        (step.DestinationCollection, step.Destination) = (destinationCollection, destination);
+    }
 
     /// <summary>Sets an attribute.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
     /// <param name="name">The attribute's name.</param>
     /// <param name="value">Its value, which is copied.</param>
-    public void SetAttribute(CollectionId collection, ObjectId id, string name, ReadOnlySpan<byte> value) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.SetAttribute,
-                Collection = collection,
-                Object = id,
-                Name = name,
-                Value = Keep(value),
-            }
-        );
+    public void SetAttribute(CollectionId collection, ObjectId id, string name, ReadOnlySpan<byte> value)
+    {
+        ref TransactionStep step = ref Add(TransactionCode.SetAttribute, collection, id);
+        (step.Name, step.Value) = (name, Keep(value));
+    }
 
     /// <summary>Removes an attribute.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
     /// <param name="name">The attribute's name.</param>
     public void RemoveAttribute(CollectionId collection, ObjectId id, string name) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.RemoveAttribute,
-                Collection = collection,
-                Object = id,
-                Name = name,
-            }
-        );
+        Add(TransactionCode.RemoveAttribute, collection, id).Name = name;
 
     /// <summary>Sets an omap entry.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
     /// <param name="key">The key; not to be changed afterwards.</param>
     /// <param name="value">The value; not to be changed afterwards.</param>
-    public void SetOmap(CollectionId collection, ObjectId id, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.SetOmap,
-                Collection = collection,
-                Object = id,
-                Key = key,
-                Value = value,
-            }
-        );
+    public void SetOmap(CollectionId collection, ObjectId id, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value)
+    {
+        ref TransactionStep step = ref Add(TransactionCode.SetOmap, collection, id);
+        (step.Key, step.Value) = (key, value);
+    }
 
     /// <summary>Removes an omap entry.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
     /// <param name="key">The key; not to be changed afterwards.</param>
     public void RemoveOmap(CollectionId collection, ObjectId id, ReadOnlyMemory<byte> key) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.RemoveOmap,
-                Collection = collection,
-                Object = id,
-                Key = key,
-            }
-        );
+        Add(TransactionCode.RemoveOmap, collection, id).Key = key;
 
     /// <summary>Removes the omap entries with keys in [from, to).</summary>
     /// <param name="collection">The collection.</param>
@@ -379,40 +292,24 @@ public sealed class Transaction
         ObjectId id,
         ReadOnlyMemory<byte> from,
         ReadOnlyMemory<byte> to
-    ) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.RemoveOmapRange,
-                Collection = collection,
-                Object = id,
-                Key = from,
-                Value = to,
-            }
-        );
+    )
+    {
+        ref TransactionStep step = ref Add(TransactionCode.RemoveOmapRange, collection, id);
+        (step.Key, step.Value) = (from, to);
+    }
 
     /// <summary>Removes all omap entries of an object.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
-    public void ClearOmap(CollectionId collection, ObjectId id) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.ClearOmap,
-                Collection = collection,
-                Object = id,
-            }
-        );
+    public void ClearOmap(CollectionId collection, ObjectId id) => Add(TransactionCode.ClearOmap, collection, id);
 
     /// <summary>Creates a collection if it does not exist.</summary>
     /// <param name="collection">The collection.</param>
-    public void CreateCollection(CollectionId collection) =>
-        _steps.Add(new TransactionStep { Code = TransactionCode.CreateCollection, Collection = collection });
+    public void CreateCollection(CollectionId collection) => Add(TransactionCode.CreateCollection, collection);
 
     /// <summary>Removes a collection and everything in it.</summary>
     /// <param name="collection">The collection.</param>
-    public void RemoveCollection(CollectionId collection) =>
-        _steps.Add(new TransactionStep { Code = TransactionCode.RemoveCollection, Collection = collection });
+    public void RemoveCollection(CollectionId collection) => Add(TransactionCode.RemoveCollection, collection);
 
     /// <summary>Moves the objects whose hash ends in <paramref name="bits"/> to another collection, under the same
     /// names, replacing what has one of them there. Objects without a name belong to the collection itself and stay.
@@ -421,17 +318,11 @@ public sealed class Transaction
     /// <param name="bitCount">How many low bits of the hash are compared, 0 to 32.</param>
     /// <param name="bits">What they have to be.</param>
     /// <param name="destination">Where the objects go; it must exist.</param>
-    public void SplitCollection(CollectionId collection, int bitCount, uint bits, CollectionId destination) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.SplitCollection,
-                Collection = collection,
-                Offset = bitCount,
-                Length = bits,
-                DestinationCollection = destination,
-            }
-        );
+    public void SplitCollection(CollectionId collection, int bitCount, uint bits, CollectionId destination)
+    {
+        ref TransactionStep step = ref Add(TransactionCode.SplitCollection, collection);
+        (step.Offset, step.Length, step.DestinationCollection) = (bitCount, bits, destination);
+    }
 
     /// <summary>Adds a record to the end of a collection's log. Its index is the number of records that were added
     /// before it since the collection was created.</summary>
@@ -439,28 +330,14 @@ public sealed class Transaction
     /// <param name="record">The record, at most <see cref="StoreLimits.LargestLogRecord"/> bytes; the caller's again
     /// once the transaction was submitted.</param>
     public void AppendLog(CollectionId collection, ReadOnlyMemory<byte> record) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.AppendLog,
-                Collection = collection,
-                Value = record,
-            }
-        );
+        Add(TransactionCode.AppendLog, collection).Value = record;
 
     /// <summary>Forgets the oldest records of a collection's log.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="keepFrom">Index of the first record to keep. What is already forgotten stays so; beyond the end
     /// means all.</param>
     public void TrimLog(CollectionId collection, long keepFrom) =>
-        _steps.Add(
-            new TransactionStep
-            {
-                Code = TransactionCode.TrimLog,
-                Collection = collection,
-                Offset = keepFrom,
-            }
-        );
+        Add(TransactionCode.TrimLog, collection).Offset = keepFrom;
 
     /// <summary>Adds another transaction's steps after these; takes its own references on their data.</summary>
     /// <param name="other">The steps to add; stays as it is.</param>
@@ -478,14 +355,14 @@ public sealed class Transaction
     public void Append(in TransactionStep step, BufferSegment data)
     {
         data.Buffer?.Retain();
-        TransactionStep copy = step;
+        ref TransactionStep copy = ref Next();
+        copy = step;
         copy.Data = data;
         if (step.Code == TransactionCode.SetAttribute)
         {
             copy.Value = Keep(step.Value.Span); // the other may be cleared, and used again, before this one
         }
 
-        _steps.Add(copy);
         _dataLength = checked(_dataLength + data.Length);
     }
 
@@ -497,10 +374,14 @@ public sealed class Transaction
             step.Data.Buffer?.Release();
         }
 
-        _steps.Clear();
+        _steps.AsSpan(0, _count).Clear();
+        _count = 0;
         _dataLength = 0;
         _valuesLength = 0;
-        _values = _values.Length > KeptValueBytes ? [] : _values;
+        if (_values.Length > KeptValueBytes)
+        {
+            _values = [];
+        }
     }
 
     /// <summary>Writes the steps without the data, which travels beside them: the Write steps' data, one after the
@@ -509,7 +390,7 @@ public sealed class Transaction
     public void Encode(WireWriter writer)
     {
         writer.WriteByte(FormatVersion);
-        writer.WriteInt32(_steps.Count);
+        writer.WriteInt32(_count);
         foreach (ref readonly TransactionStep step in Steps)
         {
             EncodeStep(writer, in step);
@@ -544,7 +425,7 @@ public sealed class Transaction
                 _dataLength += (int)step.Length;
             }
 
-            _steps.Add(step);
+            Next() = step;
         }
 
         if (used != data.Length)
@@ -617,6 +498,23 @@ public sealed class Transaction
         return name.Length == 1 && name[0] < s_letters.Length
             ? s_letters[name[0]]
             : System.Text.Encoding.UTF8.GetString(name);
+    }
+
+    private ref TransactionStep Next()
+    {
+        if (_count == _steps.Length)
+        {
+            Array.Resize(ref _steps, Math.Max(4, 2 * _count));
+        }
+
+        return ref _steps[_count++];
+    }
+
+    private ref TransactionStep Add(TransactionCode code, CollectionId collection, ObjectId? id = null)
+    {
+        ref TransactionStep step = ref Next();
+        (step.Code, step.Collection, step.Object) = (code, collection, id);
+        return ref step;
     }
 
     private ReadOnlyMemory<byte> Keep(ReadOnlySpan<byte> value)

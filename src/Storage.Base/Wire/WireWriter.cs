@@ -1,4 +1,7 @@
+using System.Buffers;
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Text;
 using Storage.Invariants;
 
@@ -84,6 +87,15 @@ public sealed class WireWriter
     /// <param name="value">The text.</param>
     public void WriteString(string value)
     {
+        // Nearly every text is ASCII, whose length need not be counted in a pass of its own.
+        int start = _length;
+        WriteInt32(value.Length);
+        if (Ascii.FromUtf16(value, Reserve(value.Length), out _) == OperationStatus.Done)
+        {
+            return;
+        }
+
+        _length = start;
         int bytes = Encoding.UTF8.GetByteCount(value);
         WriteInt32(bytes);
         Encoding.UTF8.GetBytes(value, Reserve(bytes));
@@ -92,16 +104,18 @@ public sealed class WireWriter
     /// <summary>Reserves bytes to be filled in by the caller.</summary>
     /// <param name="count">How many bytes.</param>
     /// <returns>The reserved span; valid until the next write.</returns>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public Span<byte> Reserve(int count)
     {
         int start = _length;
-        if (_buffer.Length - start < count)
+        if ((uint)count > (uint)(_buffer.Length - start))
         {
-            Array.Resize(ref _buffer, Math.Max(_buffer.Length * 2, checked(start + count)));
+            Grow(count);
         }
 
+        // The range was checked above; AsSpan would do that again for each field of each message.
         _length = start + count;
-        return _buffer.AsSpan(start, count);
+        return MemoryMarshal.CreateSpan(ref Unsafe.Add(ref MemoryMarshal.GetArrayDataReference(_buffer), start), count);
     }
 
     /// <summary>Overwrites a byte written before.</summary>
@@ -120,5 +134,12 @@ public sealed class WireWriter
     {
         Invariant.Holds(position >= 0 && position + 4 <= _length);
         BinaryPrimitives.WriteInt32LittleEndian(_buffer.AsSpan(position, 4), value);
+    }
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private void Grow(int count)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(count);
+        Array.Resize(ref _buffer, Math.Max(_buffer.Length * 2, checked(_length + count)));
     }
 }

@@ -7,17 +7,23 @@ namespace Storage.ObjectStore.Disk;
 internal sealed class OnodeTable
 {
     private readonly ShardedMap<int, Onode> _firstOfHash = new();
+    private Onode? _lastFound; // one request asks for its object about seven times
 
     /// <summary>The entry of a name; null if it is not cached.</summary>
     public Onode? Find(ObjectId id)
     {
+        if (_lastFound is { } last && last.Name.Is(id))
+        {
+            return last;
+        }
+
         _firstOfHash.TryGetValue(id.GetHashCode(), out Onode? onode);
         while (onode is not null && !onode.Name.Is(id))
         {
             onode = onode.NextOfHash;
         }
 
-        return onode;
+        return _lastFound = onode;
     }
 
     /// <summary>Adds an entry whose name is not there.</summary>
@@ -36,6 +42,7 @@ internal sealed class OnodeTable
     /// <summary>Removes an entry that is there.</summary>
     public void Remove(Onode onode)
     {
+        _lastFound = null;
         _firstOfHash.Remove(onode.Name.HashCode, out Onode? first);
         ref Onode? link = ref first;
         while (link != onode)

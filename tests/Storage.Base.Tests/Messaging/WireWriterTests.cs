@@ -1,0 +1,29 @@
+using System.Text;
+using Storage.Wire;
+using Xunit;
+
+namespace Storage.Messaging.Tests;
+
+public sealed class WireWriterTests
+{
+    [Theory]
+    [InlineData("")]
+    [InlineData("data.0123456789abcdef.0000000000000001")]
+    [InlineData("a long name that is ASCII until its last lettér")]
+    [InlineData("\u0080 and 🙂")]
+    public void ATextIsItsLengthAndItsUtf8WhereverTheBufferEnds(string text)
+    {
+        byte[] utf8 = Encoding.UTF8.GetBytes(text);
+        for (int capacity = 0; capacity < 64; capacity++)
+        {
+            var writer = new WireWriter(capacity);
+            writer.WriteByte(7);
+            writer.WriteString(text);
+            Assert.Equal([7, (byte)utf8.Length, 0, 0, 0, .. utf8], writer.ToArray());
+        }
+    }
+
+    [Fact]
+    public void ANegativeReservationIsRefused() =>
+        Assert.Throws<ArgumentOutOfRangeException>(() => new WireWriter().Reserve(-1));
+}
