@@ -11,6 +11,8 @@ internal sealed class Signer(Uri endpoint, string accessKey, string secretKey, s
     private const string Payload = "UNSIGNED-PAYLOAD";
     private (string Date, byte[] Key) _key = ("", []);
 
+    internal TimeProvider Time { get; init; } = TimeProvider.System;
+
     /// <summary>The head of a request.</summary>
     /// <param name="method">GET or PUT.</param>
     /// <param name="path">What needs no encoding.</param>
@@ -18,7 +20,7 @@ internal sealed class Signer(Uri endpoint, string accessKey, string secretKey, s
     /// <param name="length">Bytes of the body that follows.</param>
     internal byte[] Head(string method, string path, string query, long length)
     {
-        string time = DateTime.UtcNow.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture);
+        string time = Time.GetUtcNow().ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture);
         string date = time[..8];
         (string Date, byte[] Key) key = _key;
         if (key.Date != date)

@@ -1,12 +1,12 @@
 using Storage.Block;
+using Storage.Client;
 using Storage.Cluster;
-using Storage.Tests.Kit.Client;
 
 namespace Storage.Tests.Kit.Block;
 
 /// <summary>Stands in for the monitors of a cluster in memory, which has neither snapshots nor anybody to
 /// fence.</summary>
-internal sealed class MemoryAuthority(MemoryObjectClient client) : IVolumeAuthority
+internal sealed class MemoryAuthority(IObjectClient client) : IVolumeAuthority
 {
     public ValueTask<ulong> CreateAsync(long pool, ulong request, CancellationToken cancellation) =>
         throw new NotSupportedException();

@@ -1,0 +1,129 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Messaging.Memory;
+using Storage.ObjectStore.Disk;
+using Storage.Osd;
+using Storage.Reactor;
+using Storage.Reactor.Sockets;
+using Storage.Tests.Kit.Osd;
+
+namespace Storage.Cost.Bench;
+
+/// <summary>Real OSDs on real stores, one pool and one client, all in one thread. OSDs have no cache of data.</summary>
+internal sealed class MeteredCluster
+{
+    public const string Pool = "volumes";
+
+    private readonly Random _random = new(1);
+    private readonly MapAuthority _monitor;
+
+    /// <param name="meter">Counts.</param>
+    /// <param name="folder">An empty folder for the stores.</param>
+    /// <param name="layout"><c>copies</c>; a code such as <c>4+2</c>; or <c>tiers</c>, for copies above 2+1.</param>
+    public MeteredCluster(Meter meter, string folder, string layout)
+    {
+        StripeLayout? code = layout is "copies" or "tiers" ? null : StripeLayout.Parse(layout);
+        int osds = code?.Shards ?? 3;
+        (Meter, Network) = (meter, new MemoryNetwork(meter.Loop, _random));
+        _monitor = new MapAuthority(meter.Loop, Network, osds);
+        for (int osd = 0; osd < osds; osd++)
+        {
+            StartOsd(osd, Path.Combine(folder, $"{osd}"));
+        }
+
+        meter.Rest();
+        _monitor.ChangeNow(increment => increment.Pools.AddRange(PoolsOf(code, layout == "tiers", increment.Epoch)));
+        var options = new ClientOptions { MonitorAddresses = [_monitor.Address], ClientId = 7 };
+        Client = new ObjectClient(
+            meter.Loop,
+            new FramedTransport(this, new(EntityKind.Client, 7, 1)),
+            options,
+            _random
+        );
+        meter.Rest();
+    }
+
+    public Meter Meter { get; }
+
+    public MemoryNetwork Network { get; }
+
+    public ObjectClient Client { get; }
+
+    /// <summary>Connections set their time limits on it. It never runs.</summary>
+    public ReactorLoop UnusedLoop { get; } = new(new ReactorOptions { Engine = LoopEngine.Epoll });
+
+    public Dictionary<NodeAddress, Func<IStreamHandler>> Listeners { get; } = [];
+
+    private static PoolInfo[] PoolsOf(StripeLayout? code, bool hasTiers, Epoch epoch)
+    {
+        var pool = new PoolInfo
+        {
+            Id = 1,
+            Name = Pool,
+            Layout = code,
+            Size = code?.Shards ?? 3,
+            MinSize = (code?.DataShards ?? 1) + 1,
+            PgCount = 32,
+            Created = epoch,
+        };
+        var tiering = new PoolTiering
+        {
+            Tiers = [new(1, "fast"), new(2, "slow")],
+            Directory = 1,
+            Changed = epoch,
+        };
+        return hasTiers
+            ?
+            [
+                pool with
+                {
+                    Tiering = tiering,
+                },
+                pool with
+                {
+                    Id = 2,
+                    Name = "slow",
+                    TierOf = 1,
+                    Layout = StripeLayout.Parse("2+1"),
+                },
+            ]
+            : [pool];
+    }
+
+    private void StartOsd(int number, string folder)
+    {
+        var loop = new OsdLoop(Meter.Loop);
+        var id = new Guid(number + 1, 0, 0, new byte[8]);
+        var settings = new DiskStoreOptions
+        {
+            InlineCheckpoints = true,
+            InlineCompression = true,
+            DatabaseCompaction = false,
+            JournalBytes = 64 << 20,
+        };
+        DiskObjectStore.Format(folder, 512 << 20, id, settings);
+        var disk = new CountedDisk(Meter, Path.Combine(folder, DiskObjectStore.BlockFileName));
+        DiskObjectStore store = Meter.Loop.Run(
+            () => DiskObjectStore.OpenAsync(loop, disk, Path.Combine(folder, DiskObjectStore.DatabaseName), settings),
+            TimeSpan.FromMinutes(1)
+        );
+        Meter.Stores.Add(store);
+        OsdDaemon.Format(store, MapAuthority.Fsid, new OsdId(number), id);
+        Meter.Loop.RunFor(TimeSpan.FromMilliseconds(5));
+        var self = new PeerIdentity(EntityKind.Osd, (ulong)number, 100 + (ulong)number);
+        var options = new OsdOptions
+        {
+            Instance = self.Instance,
+            ListenAddress = new NodeAddress($"host{number}", 6800),
+            MonitorAddresses = [_monitor.Address],
+            ClientTransport = client => new FramedTransport(this, new(EntityKind.Client, client, self.Instance)),
+        };
+        new OsdDaemon(loop, new FramedTransport(this, self), store, options, _random, NullLogger.Instance).Start();
+
+        // With the target that its first map gives it, a store would size its caches by this process's memory.
+        Meter.Loop.RunUntil(() => store.MemoryTargetBytes > 0, TimeSpan.FromMinutes(1));
+        store.MemoryTargetBytes = 0;
+    }
+}
