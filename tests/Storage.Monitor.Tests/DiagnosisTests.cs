@@ -57,9 +57,19 @@ public sealed class DiagnosisTests
         Assert.Equal(["host/host3", "OSDMAP_FLAGS"], health.Causes.Select(cause => cause.Id));
         Assert.Equal(["osd.3", "osd.7", "nbd.host3:10809"], health.Causes[0].Daemons);
         Assert.Contains("'storage osd out 3 7'", health.Causes[0].NextStep, StringComparison.Ordinal);
-        Assert.Contains("'storage pool set cold min_size 4'", health.Causes[0].NextStep, StringComparison.Ordinal);
         Assert.Equal(["OSD_DOWN", "GATEWAY_DOWN"], health.Checks.Take(2).Select(check => check.Code));
         Assert.Equal(["PG_AVAILABILITY", "PG_DEGRADED"], health.Checks.Skip(2).Take(2).Select(c => c.Code).Order());
+    }
+
+    [Fact]
+    public void ALowerMinSizeIsAdvisedOnlyForACodeWhoseWritesWait()
+    {
+        Kill(3, 7);
+        Assert.DoesNotContain("min_size", Look().Causes[0].NextStep, StringComparison.Ordinal);
+
+        _core.Change(draft => draft.Set(draft.FindPool("cold")! with { Layout = StripeLayout.Parse("3+1") }));
+
+        Assert.Contains("'storage pool set cold min_size 3'", Look().Causes[0].NextStep, StringComparison.Ordinal);
     }
 
     [Fact]
