@@ -73,6 +73,7 @@ public sealed partial class DependencyTableTests
         ["RemoveS3Policy"] = null,
         ["RemoveS3Remote"] = null,
         ["RemoveKey"] = null, // a passphrase of a volume
+        ["RemoveVhostSockets"] = null, // refused while a guest is connected
         ["NotifyRemove"] = null,
         ["TokenRemove"] = null,
         ["BlocklistRemove"] = null,
