@@ -69,7 +69,8 @@ public interface IObjectStore
     /// <returns>False if there is no such object.</returns>
     bool TryStat(CollectionId collection, ObjectId id, out long size);
 
-    /// <summary>Reads a range of an object's data. Every 4 KiB block is checked against its checksum.</summary>
+    /// <summary>Reads a range of an object's data as it is at this call: no later transaction shows. Every 4 KiB
+    /// block from the disk is checked against its checksum.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
     /// <param name="offset">First byte, any alignment.</param>

@@ -33,7 +33,7 @@ public sealed class SplitCollectionTests
     }
 
     [Fact]
-    public void AReadThatWaitsForALargeWriteFollowsItsObject()
+    public void AReadOfALargeWriteUnderWayOutlivesASplit()
     {
         using var kit = new StoreKit { AccessTime = TimeSpan.FromMilliseconds(8) };
         DiskObjectStore store = Open(kit);

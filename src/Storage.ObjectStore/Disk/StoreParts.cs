@@ -83,15 +83,14 @@ internal sealed class StoreParts : IDisposable
             full: () => Checkpointer!.Request(),
             written: () => Checkpointer!.OnJournalWritten()
         );
-        var writer = new DataWriter(device, super, Health, ended: () => Reads!.Retry(), ready: OnDataReady);
+        var writer = new DataWriter(device, super, Health, ready: OnDataReady);
         var packing = new PackQueue(
             loop,
             Pool,
             writer,
             Health,
             options.InlineCompression ? _packer : null,
-            install: (job, runs, checksums) => _installer!.Install(job, runs, checksums),
-            ended: () => Reads!.Retry()
+            install: (job, runs, checksums) => _installer!.Install(job, runs, checksums)
         );
         var inFlight = new UnitsInFlight(writer, packing);
         var unpacker = new BlobUnpacker(_packer);
@@ -146,6 +145,7 @@ internal sealed class StoreParts : IDisposable
             Pool,
             Cache,
             ReadCache,
+            inFlight,
             _packer,
             unpacker,
             periods,
@@ -153,7 +153,7 @@ internal sealed class StoreParts : IDisposable
             options.InlineCompression,
             periodOver: OnReadsOver
         );
-        Reads = new ObjectReads(Objects, inFlight, reader, onLongRead: chunk => Defragmenter!.OnRead(chunk));
+        Reads = new ObjectReads(Objects, reader, onLongRead: chunk => Defragmenter!.OnRead(chunk));
 
         // Checkpoints.
         _snapshot = new CheckpointSnapshot(
@@ -222,7 +222,7 @@ internal sealed class StoreParts : IDisposable
             data,
             new CloneSteps(Objects, whole, data, Omaps, omapWriter, _maps, compressed, Overlays),
             omapWriter,
-            new CollectionSteps(Objects, Listing, Reads, whole, Logs, _maps, Ledger, _dirty),
+            new CollectionSteps(Objects, Listing, whole, Logs, _maps, Ledger, _dirty),
             Logs,
             _maps,
             compressed,

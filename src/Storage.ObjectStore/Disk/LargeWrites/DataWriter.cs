@@ -8,9 +8,8 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="device">Where to.</param>
 /// <param name="super">Says where a unit is.</param>
 /// <param name="health">Learns of writes that fail.</param>
-/// <param name="ended">Called after each write, good or not: reads may wait for it.</param>
 /// <param name="ready">Called when a batch has no large write under way any more.</param>
-internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHealth health, Action ended, Action ready)
+internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHealth health, Action ready)
 {
     private const int BlockSize = StoreLimits.BlockSize;
     private readonly Stack<DirectCompletion> _pool = new();
@@ -19,18 +18,18 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
     /// <summary>Writes under way.</summary>
     public int Count => _inFlight.Count;
 
-    /// <summary>True if a unit is being written.</summary>
-    public bool IsWriting(long unit)
+    /// <summary>The data of a write under way, from a unit on; empty if none has that unit.</summary>
+    public ReadOnlySpan<byte> Find(long unit)
     {
         foreach (DirectCompletion io in _inFlight)
         {
             if ((ulong)(unit - io.First) < io.Count)
             {
-                return true;
+                return io.Data.Span[((int)(unit - io.First) * BlockSize)..];
             }
         }
 
-        return false;
+        return default;
     }
 
     /// <summary>Starts the writes of one step.</summary>
@@ -74,7 +73,8 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
     private void Write(JournalBatch batch, long start, uint count, BufferSegment data)
     {
         DirectCompletion io = _pool.TryPop(out DirectCompletion? pooled) ? pooled : new DirectCompletion(this);
-        io.Start(batch, start, count);
+        data.Buffer!.Retain();
+        io.Start(batch, start, count, data);
         _inFlight.Add(io);
         batch.BeginData();
         device.Write(super.UnitOffset(start), data, durable: true, io);
@@ -85,6 +85,7 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
         _inFlight.Remove(io);
         JournalBatch batch = io.Batch!;
         bool good = result == (int)io.Count * BlockSize;
+        io.Data.Buffer!.Release();
         _pool.Push(io);
         if (health.IsClosed)
         {
@@ -96,7 +97,6 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
             health.Fail(DeviceResult.Failure("data write", io.Count * BlockSize, result));
         }
 
-        ended();
         if (good && batch.EndData())
         {
             ready();
@@ -111,11 +111,14 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
 
         public uint Count { get; private set; }
 
-        public void Start(JournalBatch batch, long first, uint count)
+        public BufferSegment Data { get; private set; }
+
+        public void Start(JournalBatch batch, long first, uint count, BufferSegment data)
         {
             Batch = batch;
             First = first;
             Count = count;
+            Data = data;
         }
 
         public override void OnDone(int result) => writer.OnWritten(this, result);

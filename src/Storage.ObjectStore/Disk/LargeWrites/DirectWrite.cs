@@ -25,4 +25,21 @@ internal readonly record struct DirectRun(long Start, uint Count, Blob? Blob = n
 {
     /// <summary>Blocks of the object that it holds.</summary>
     public int Blocks => Blob?.Blocks ?? (int)Count;
+
+    /// <summary>Of the blocks that go to some plain runs, those from a unit on; empty if no run has it.</summary>
+    public static ReadOnlySpan<byte> Find(ReadOnlySpan<DirectRun> runs, ReadOnlySpan<byte> blocks, long unit)
+    {
+        long before = 0;
+        foreach (ref readonly DirectRun run in runs)
+        {
+            if ((ulong)(unit - run.Start) < run.Count)
+            {
+                return blocks[((int)(before + unit - run.Start) * StoreLimits.BlockSize)..];
+            }
+
+            before += run.Count;
+        }
+
+        return default;
+    }
 }

@@ -27,7 +27,6 @@ internal sealed class PackQueue
     private readonly StoreHealth _health;
     private readonly Packer? _inline;
     private readonly PackInstaller _install;
-    private readonly Action _ended;
     private readonly List<PackJob> _jobs = [];
     private readonly List<DirectRun> _runs = [];
     private readonly List<uint> _checksums = [];
@@ -42,19 +41,17 @@ internal sealed class PackQueue
     /// <param name="health">Ends it all.</param>
     /// <param name="inline">Compresses on the loop, a part in each pass; null to leave it to the threads.</param>
     /// <param name="install">Puts the compressed form into the block maps.</param>
-    /// <param name="ended">Called when a write is given up, for reads that wait for it.</param>
     public PackQueue(
         IEventLoop loop,
         BufferPool pool,
         DataWriter writer,
         StoreHealth health,
         Packer? inline,
-        PackInstaller install,
-        Action ended
+        PackInstaller install
     )
     {
         (_loop, _pool, _writer, _health) = (loop, pool, writer, health);
-        (_inline, _install, _ended) = (inline, install, ended);
+        (_inline, _install) = (inline, install);
         _packed = job => End((PackJob)job!);
         _packInline = job => PackInline((PackJob)job!);
     }
@@ -136,21 +133,18 @@ internal sealed class PackQueue
         }
     }
 
-    /// <summary>True if a unit belongs to a write under way.</summary>
-    public bool IsPacking(long unit)
+    /// <summary>The plain data of a write under way, from a unit on; empty if none has that unit.</summary>
+    public ReadOnlySpan<byte> Find(long unit)
     {
         foreach (PackJob job in _jobs)
         {
-            foreach (DirectRun run in job.Runs)
+            if (DirectRun.Find(job.Runs, job.Data.Span, unit) is { IsEmpty: false } found)
             {
-                if ((ulong)(unit - run.Start) < run.Count)
-                {
-                    return true;
-                }
+                return found;
             }
         }
 
-        return false;
+        return default;
     }
 
     private void PackInline(PackJob job)
@@ -167,7 +161,6 @@ internal sealed class PackQueue
         if (!_health.IsRunning)
         {
             job.Release();
-            _ended();
             return;
         }
 

@@ -6,7 +6,20 @@ internal sealed class UnitsInFlight(DataWriter writer, PackQueue packing)
     /// <summary>True if there is any.</summary>
     public bool Any => writer.Count + packing.Count > 0;
 
-    public bool Contains(long unit) => writer.IsWriting(unit) || packing.IsPacking(unit);
+    public bool Contains(long unit) => !Find(unit).IsEmpty;
+
+    /// <summary>Copies a block or a blob from the memory of the write that brings it to the disk.</summary>
+    /// <returns>False if the disk has it.</returns>
+    public bool TryCopy(long unit, Span<byte> target)
+    {
+        ReadOnlySpan<byte> found = Any ? Find(unit) : default;
+        if (!found.IsEmpty)
+        {
+            found[..target.Length].CopyTo(target);
+        }
+
+        return !found.IsEmpty;
+    }
 
     // A blob goes to the disk whole, with the others of its write.
     public bool Contains(in Piece piece) =>
@@ -17,17 +30,6 @@ internal sealed class UnitsInFlight(DataWriter writer, PackQueue packing)
             _ => false,
         };
 
-    /// <summary>True if a part of a block is not there yet.</summary>
-    public bool Contains(OverlayBlock overlay)
-    {
-        foreach (ref readonly Piece piece in overlay.Pieces)
-        {
-            if (Contains(in piece))
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
+    private ReadOnlySpan<byte> Find(long unit) =>
+        writer.Find(unit) is { IsEmpty: false } written ? written : packing.Find(unit);
 }

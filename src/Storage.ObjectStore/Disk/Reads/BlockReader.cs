@@ -19,6 +19,7 @@ internal sealed class BlockReader
     private readonly BufferPool _buffers;
     private readonly DataCache _cache;
     private readonly ReadCache? _readCache;
+    private readonly UnitsInFlight _inFlight;
     private readonly Packer _packer;
     private readonly BlobUnpacker _unpacker;
     private readonly ReadPeriods _reads;
@@ -34,6 +35,7 @@ internal sealed class BlockReader
     /// <param name="buffers">Memory for what is read.</param>
     /// <param name="cache">Blocks read before.</param>
     /// <param name="readCache">Hot blocks on a faster device; null for none.</param>
+    /// <param name="inFlight">Blocks that are still on their way to the disk.</param>
     /// <param name="packer">Decompresses what is little.</param>
     /// <param name="unpacker">For blocks that are partly in memory.</param>
     /// <param name="reads">Counts the reads under way.</param>
@@ -47,6 +49,7 @@ internal sealed class BlockReader
         BufferPool buffers,
         DataCache cache,
         ReadCache? readCache,
+        UnitsInFlight inFlight,
         Packer packer,
         BlobUnpacker unpacker,
         ReadPeriods reads,
@@ -57,7 +60,7 @@ internal sealed class BlockReader
     {
         (_loop, _device, _super, _buffers, _cache) = (loop, device, super, buffers, cache);
         (_packer, _unpacker, _reads, _health) = (packer, unpacker, reads, health);
-        (_readCache, _isInline, _periodOver) = (readCache, isInline, periodOver);
+        (_readCache, _inFlight, _isInline, _periodOver) = (readCache, inFlight, isInline, periodOver);
     }
 
     /// <summary>Begins a read; the caller adds each block of it and lets it go.</summary>
@@ -98,7 +101,13 @@ internal sealed class BlockReader
         private const int MostBlobsOnLoop = 2; // to decompress: more would keep others waiting
         private static readonly Action<object?> s_unpacked = static state => ((Operation)state!).Finish();
         private readonly List<(int Block, Chunk Chunk, int Index, long Unit, uint Checksum)> _expected = [];
-        private readonly DiskPatches _patches = new(reader._device, reader._super, reader._buffers, reader._unpacker);
+        private readonly DiskPatches _patches = new(
+            reader._device,
+            reader._super,
+            reader._buffers,
+            reader._unpacker,
+            reader._inFlight
+        );
         private readonly List<(int Block, long Unit, int Count)> _reads = [];
         private readonly List<uint> _checksums = []; // of the blocks of those reads, if there is a read cache
         private readonly List<BlobRead> _blobs = [];
@@ -151,7 +160,11 @@ internal sealed class BlockReader
         public void AddUnit(int block, Chunk chunk, int index)
         {
             long unit = chunk.Units[index];
-            if (MayCache && reader._cache.TryCopy(unit, chunk.Checksums[index], Block(block)))
+            Span<byte> target = Block(block);
+            if (
+                reader._inFlight.TryCopy(unit, target)
+                || (MayCache && reader._cache.TryCopy(unit, chunk.Checksums[index], target))
+            )
             {
                 _buffer!.Checksums.Keep(block, chunk.Checksums[index]);
                 return;
@@ -229,7 +242,9 @@ internal sealed class BlockReader
             _checksums.Clear();
             foreach (ref BlobRead read in CollectionsMarshal.AsSpan(_blobs))
             {
-                read.WasCached = MayCache && reader._cache.TryCopy(read.Blob, read.Page.Span);
+                read.WasCached =
+                    reader._inFlight.TryCopy(read.Blob.Unit, read.Page.Span[..(read.Blob.Units * BlockSize)])
+                    || (MayCache && reader._cache.TryCopy(read.Blob, read.Page.Span));
                 if (!read.WasCached)
                 {
                     Start(read.Blob.Unit, read.Page.Slice(0, read.Blob.Units * BlockSize), read.Blob.Checksums);

@@ -8,7 +8,13 @@ namespace Storage.ObjectStore.Disk;
 /// What overlay blocks are made of, brought together: parts in memory at once, parts on the disk after a read of their
 /// unit or blob. Loop only.
 /// </summary>
-internal sealed class DiskPatches(IBlockDevice device, Superblock super, BufferPool pool, BlobUnpacker unpacker)
+internal sealed class DiskPatches(
+    IBlockDevice device,
+    Superblock super,
+    BufferPool pool,
+    BlobUnpacker unpacker,
+    UnitsInFlight inFlight
+)
 {
     private const int BlockSize = StoreLimits.BlockSize;
     private readonly List<DiskSource> _sources = [];
@@ -23,7 +29,7 @@ internal sealed class DiskPatches(IBlockDevice device, Superblock super, BufferP
     /// <returns>How many reads were started; counted before the first can complete.</returns>
     public int Fill(OverlayBlock overlay, Span<byte> buffer, int at, BlockCompletion completion, out int bytes)
     {
-        int first = _sources.Count;
+        int started = 0;
         bytes = 0;
         foreach (ref readonly Piece piece in overlay.Pieces)
         {
@@ -45,7 +51,9 @@ internal sealed class DiskPatches(IBlockDevice device, Superblock super, BufferP
                         || last.Unit != piece.Blob.Unit
                     )
                     {
-                        bytes += Read(in piece, completion);
+                        int asked = Read(in piece, completion);
+                        bytes += asked;
+                        started += asked > 0 ? 1 : 0;
                     }
 
                     _patches.Add((_sources.Count - 1, piece.Source, at + piece.Start, piece.Length));
@@ -53,7 +61,7 @@ internal sealed class DiskPatches(IBlockDevice device, Superblock super, BufferP
             }
         }
 
-        return _sources.Count - first;
+        return started;
     }
 
     /// <summary>Copies what was read to its place and gives the pages back.</summary>
@@ -95,6 +103,7 @@ internal sealed class DiskPatches(IBlockDevice device, Superblock super, BufferP
         return good;
     }
 
+    // Returns the bytes that the disk is asked for.
     private int Read(in Piece piece, BlockCompletion completion)
     {
         long unit = piece.Blob?.Unit ?? piece.Unit;
@@ -102,6 +111,11 @@ internal sealed class DiskPatches(IBlockDevice device, Superblock super, BufferP
         PageBuffer page = pool.Rent(bytes);
         page.Span[..bytes].Clear();
         _sources.Add(new DiskSource(page, bytes, piece.Blob, piece.Checksum));
+        if (inFlight.TryCopy(unit, page.Span[..bytes]))
+        {
+            return 0;
+        }
+
         device.Read(super.UnitOffset(unit), page.Slice(0, bytes), completion);
         return bytes;
     }

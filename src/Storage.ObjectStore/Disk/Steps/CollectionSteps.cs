@@ -6,7 +6,6 @@ namespace Storage.ObjectStore.Disk;
 internal sealed class CollectionSteps(
     OnodeCache objects,
     ObjectListing listing,
-    ObjectReads reads,
     ObjectSteps whole,
     CollectionLogs logs,
     BlockMaps maps,
@@ -58,7 +57,6 @@ internal sealed class CollectionSteps(
         DiskCollection source = objects.FindCollection(step.Collection)!;
         ledger.BookOf(source).Split(bits, bitCount, ledger.BookOf(destination));
         destination.HasUnsharedClones |= source.HasUnsharedClones;
-        reads.FollowSplit(in step);
         ObjectId? next = null;
         foreach (ObjectId id in ListFrom(source, bits, bitCount))
         {

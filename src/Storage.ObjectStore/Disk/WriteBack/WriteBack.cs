@@ -60,7 +60,7 @@ internal sealed class WriteBack
     /// <param name="pool">Memory for merging.</param>
     /// <param name="space">Gives units to blocks that do not return to theirs.</param>
     /// <param name="reads">Those that began before may still look at a block's old unit.</param>
-    /// <param name="inFlight">What cannot be read yet.</param>
+    /// <param name="inFlight">What is not on the disk yet.</param>
     /// <param name="unpacker">For blocks that are partly compressed.</param>
     /// <param name="health">Learns of writes that fail.</param>
     /// <param name="journal">Tells what comes in meanwhile.</param>
@@ -366,7 +366,13 @@ internal sealed class WriteBack
     private sealed class WriteBackOperation(WriteBack owner) : BlockCompletion
     {
         private readonly List<WriteBackItem> _items = new(MostBlocks);
-        private readonly DiskPatches _patches = new(owner._device, owner._super, owner._pool, owner._unpacker);
+        private readonly DiskPatches _patches = new(
+            owner._device,
+            owner._super,
+            owner._pool,
+            owner._unpacker,
+            owner._inFlight
+        );
         private PageBuffer _buffer = null!;
         private int _pending;
         private long _wanted;
