@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.CompilerServices;
 
 namespace Storage.Cluster;
 
@@ -121,25 +122,27 @@ public readonly record struct PgVersion(Epoch Epoch, ulong Number) : IComparable
     /// <param name="left">One.</param>
     /// <param name="right">Other.</param>
     /// <returns>Whether it is earlier.</returns>
-    public static bool operator <(PgVersion left, PgVersion right) => left.CompareTo(right) < 0;
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static bool operator <(PgVersion left, PgVersion right) =>
+        left.Epoch.Value < right.Epoch.Value || (left.Epoch.Value == right.Epoch.Value && left.Number < right.Number);
 
     /// <summary>Order by epoch, then number.</summary>
     /// <param name="left">One.</param>
     /// <param name="right">Other.</param>
     /// <returns>Whether it is later.</returns>
-    public static bool operator >(PgVersion left, PgVersion right) => left.CompareTo(right) > 0;
+    public static bool operator >(PgVersion left, PgVersion right) => right < left;
 
     /// <summary>Order by epoch, then number.</summary>
     /// <param name="left">One.</param>
     /// <param name="right">Other.</param>
     /// <returns>Whether it is not later.</returns>
-    public static bool operator <=(PgVersion left, PgVersion right) => left.CompareTo(right) <= 0;
+    public static bool operator <=(PgVersion left, PgVersion right) => !(right < left);
 
     /// <summary>Order by epoch, then number.</summary>
     /// <param name="left">One.</param>
     /// <param name="right">Other.</param>
     /// <returns>Whether it is not earlier.</returns>
-    public static bool operator >=(PgVersion left, PgVersion right) => left.CompareTo(right) >= 0;
+    public static bool operator >=(PgVersion left, PgVersion right) => !(left < right);
 }
 
 /// <summary>Where a daemon listens.</summary>

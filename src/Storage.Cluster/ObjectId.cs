@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Numerics;
 using System.Text;
 using Storage.Wire;
@@ -104,8 +105,9 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     /// <param name="writer">Where to.</param>
     public void Encode(WireWriter writer)
     {
-        writer.WriteUInt32(Hash);
-        writer.WriteUInt64(Snapshot);
+        Span<byte> head = writer.Reserve(12);
+        BinaryPrimitives.WriteUInt32LittleEndian(head, Hash);
+        BinaryPrimitives.WriteUInt64LittleEndian(head[4..], Snapshot);
         writer.WriteString(Name);
     }
 
@@ -138,8 +140,11 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     {
         if (name.Length > LongestName)
         {
-            throw new MalformedDataException($"object name of {name.Length} bytes; the limit is {LongestName}");
+            throw TooLong(name.Length);
         }
+
+        static MalformedDataException TooLong(int bytes) =>
+            new($"object name of {bytes} bytes; the limit is {LongestName}");
     }
 
     /// <summary>The id of these values: an equal one met lately on this thread, else a new one.</summary>
@@ -151,7 +156,7 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
     {
         ObjectId?[] interned = s_interned ??= new ObjectId?[InternedIds];
         uint mixed = hash ^ BitOperations.RotateLeft((uint)snapshot, 7);
-        ref ObjectId? slot = ref interned[(mixed ^ (mixed >> 13)) & (InternedIds - 1)];
+        ref ObjectId? slot = ref interned.AsSpan()[(int)(mixed ^ (mixed >> 13)) & (InternedIds - 1)];
         if (slot is null || slot.Hash != hash || slot.Snapshot != snapshot || !IsNamed(slot.Name, name))
         {
             slot = new ObjectId(Encoding.UTF8.GetString(name), hash, snapshot);
@@ -222,6 +227,6 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
         value = ((value >> 1) & 0x55555555) | ((value & 0x55555555) << 1);
         value = ((value >> 2) & 0x33333333) | ((value & 0x33333333) << 2);
         value = ((value >> 4) & 0x0F0F0F0F) | ((value & 0x0F0F0F0F) << 4);
-        return System.Buffers.Binary.BinaryPrimitives.ReverseEndianness(value);
+        return BinaryPrimitives.ReverseEndianness(value);
     }
 }

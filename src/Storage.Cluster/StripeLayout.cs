@@ -93,6 +93,12 @@ public sealed record StripeLayout(int DataShards, int ParityShards, int UnitByte
             return new RowRange(RowsBefore(shard, first), RowsBefore(shard, end));
         }
 
+        if (end == first + 1)
+        {
+            int row = RowOf(first);
+            return new RowRange(row, row + 1);
+        }
+
         RowRange all = default;
         for (int data = 0; data < DataShards; data++)
         {

@@ -18,7 +18,7 @@ public static partial class Crc32C
     public const int BlockBytes = 4096;
 
     private const uint Polynomial = 0x82F63B78; // reflected 0x1EDC6F41
-    private const int LaneLong = 1360; // 3 lanes of a 4 KiB block: 4080 bytes, the rest goes bytewise
+    private const int LaneLong = 1360; // 3 lanes of a 4 KiB block: 4080 bytes, the rest goes in one
     private const int LaneShort = 256;
 
     private static readonly uint[] s_byteTable = MakeByteTable();
@@ -41,7 +41,8 @@ public static partial class Crc32C
     /// <param name="before">The checksum of the bytes before; 0 if there are none.</param>
     /// <param name="block">The checksum of the block of <see cref="BlockBytes"/>.</param>
     /// <returns>What <see cref="Compute"/> gives for all of them.</returns>
-    public static uint AppendBlock(uint before, uint block) => Shift(s_shiftBlock, before) ^ block;
+    public static uint AppendBlock(uint before, uint block) =>
+        before == 0 ? block : Shift(s_shiftBlock, before) ^ block;
 
     /// <summary>Copies a block and computes the checksum of the copy: in one go, where the processor folds.</summary>
     /// <param name="source">At least <see cref="BlockBytes"/>; so many are copied.</param>
@@ -89,19 +90,26 @@ public static partial class Crc32C
             length -= 3 * LaneShort;
         }
 
-        ulong wide = crc;
-        while (length >= 8)
+        return OneLane(ref p, length, crc);
+    }
+
+    private static uint OneLane(ref byte p, nint length, ulong wide)
+    {
+        nint at = 0;
+        for (nint pairs = length & ~15; at < pairs; at += 16)
         {
-            wide = Step(wide, Unsafe.ReadUnaligned<ulong>(ref p));
-            p = ref Unsafe.Add(ref p, 8);
-            length -= 8;
+            wide = TwoSteps(wide, ref p, at);
         }
 
-        crc = (uint)wide;
-        for (; length > 0; length--)
+        uint crc = (uint)wide;
+        for (nint words = length & ~3; at < words; at += 4)
         {
-            crc = BitOperations.Crc32C(crc, p);
-            p = ref Unsafe.Add(ref p, 1);
+            crc = BitOperations.Crc32C(crc, Unsafe.ReadUnaligned<uint>(ref Unsafe.Add(ref p, at)));
+        }
+
+        for (; at < length; at++)
+        {
+            crc = BitOperations.Crc32C(crc, Unsafe.Add(ref p, at));
         }
 
         return crc;
@@ -114,14 +122,21 @@ public static partial class Crc32C
             c = 0;
         ref byte second = ref Unsafe.Add(ref p, lane);
         ref byte third = ref Unsafe.Add(ref p, 2 * lane);
-        for (int i = 0; i < lane; i += 8)
+        for (nint i = 0; i < lane; i += 16)
         {
-            a = Step(a, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref p, i)));
-            b = Step(b, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref second, i)));
-            c = Step(c, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref third, i)));
+            a = TwoSteps(a, ref p, i);
+            b = TwoSteps(b, ref second, i);
+            c = TwoSteps(c, ref third, i);
         }
 
         return Shift(shift, Shift(shift, (uint)a) ^ (uint)b) ^ (uint)c;
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static ulong TwoSteps(ulong crc, ref byte p, nint at)
+    {
+        crc = Step(crc, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref p, at)));
+        return Step(crc, Unsafe.ReadUnaligned<ulong>(ref Unsafe.Add(ref p, at + 8)));
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

@@ -1,5 +1,7 @@
 using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Text;
 
 namespace Storage.Wire;
@@ -27,17 +29,7 @@ public ref struct WireReader
     /// <returns>The value.</returns>
     /// <exception cref="MalformedDataException">Fewer bytes are left than asked for (as for every method
     /// here).</exception>
-    public byte ReadByte()
-    {
-        int at = _position;
-        if ((uint)at >= (uint)_data.Length)
-        {
-            TooShort(1);
-        }
-
-        _position = at + 1;
-        return _data[at];
-    }
+    public byte ReadByte() => ReadRaw(1)[0];
 
     /// <summary>Reads a byte that must be 0 or 1.</summary>
     /// <returns>The value.</returns>
@@ -46,7 +38,7 @@ public ref struct WireReader
         byte value = ReadByte();
         if (value > 1)
         {
-            WrongBoolean(value);
+            throw WrongBoolean(value, _position - 1);
         }
 
         return value == 1;
@@ -75,16 +67,18 @@ public ref struct WireReader
     /// <summary>Reads bytes without a length before them; no copy.</summary>
     /// <param name="count">How many bytes.</param>
     /// <returns>A view of the input.</returns>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ReadOnlySpan<byte> ReadRaw(int count)
     {
-        if ((uint)count > (uint)Remaining)
+        int start = _position;
+        if ((uint)count > (uint)(_data.Length - start))
         {
-            TooShort(count); // the text is made elsewhere, so that this is small enough to be put into its callers
+            ThrowTooShort(count, start, _data.Length - start);
         }
 
-        ReadOnlySpan<byte> value = _data.Slice(_position, count);
-        _position += count;
-        return value;
+        // The range was checked above; Slice would do that again for each field of each message.
+        _position = start + count;
+        return MemoryMarshal.CreateReadOnlySpan(ref Unsafe.Add(ref MemoryMarshal.GetReference(_data), start), count);
     }
 
     /// <summary>Reads a 32-bit length and that many bytes; no copy.</summary>
@@ -102,9 +96,9 @@ public ref struct WireReader
     public int ReadCount(int minimumSize)
     {
         int count = ReadInt32();
-        if (count < 0 || count > Remaining / minimumSize)
+        if (count < 0 || (long)count * minimumSize > Remaining)
         {
-            WrongCount(count, minimumSize);
+            throw WrongCount(count, _position - 4, Remaining / minimumSize);
         }
 
         return count;
@@ -119,7 +113,7 @@ public ref struct WireReader
         byte version = ReadByte();
         if (version == 0 || version > newest)
         {
-            WrongVersion(version, newest, what);
+            throw WrongVersion(version, newest, what);
         }
 
         return version;
@@ -130,28 +124,28 @@ public ref struct WireReader
     {
         if (Remaining != 0)
         {
-            Malformed($"{Remaining} bytes too many at offset {_position}");
+            throw TooLong(_position, Remaining);
         }
     }
 
-    [DoesNotReturn]
-    private readonly void TooShort(int count) =>
-        Malformed($"{count} bytes wanted at offset {_position}, {Remaining} left");
+    // The texts are made out of line, and get no reference to the reader, which can so stay in registers.
+    private static MalformedDataException TooShort(int count, int position, int left) =>
+        new($"{count} bytes wanted at offset {position}, {left} left");
+
+    private static MalformedDataException TooLong(int position, int left) =>
+        new($"{left} bytes too many at offset {position}");
+
+    private static MalformedDataException WrongBoolean(byte value, int position) =>
+        new($"byte {position} is {value} where a boolean (0 or 1) belongs");
+
+    private static MalformedDataException WrongCount(int count, int position, int room) =>
+        new($"{count} elements announced at offset {position}, room for {room}");
+
+    private static MalformedDataException WrongVersion(byte version, byte newest, string what) =>
+        new($"{what} has format version {version}; this build knows 1 to {newest}");
 
     [DoesNotReturn]
-    private readonly void WrongBoolean(byte value) =>
-        Malformed($"byte {_position - 1} is {value} where a boolean (0 or 1) belongs");
-
-    [DoesNotReturn]
-    private readonly void WrongCount(int count, int minimumSize) =>
-        Malformed($"{count} elements announced at offset {_position - 4}, room for {Remaining / minimumSize}");
-
-    [DoesNotReturn]
-    private static void WrongVersion(byte version, byte newest, string what) =>
-        Malformed($"{what} has format version {version}; this build knows 1 to {newest}");
-
-    [DoesNotReturn]
-    private static void Malformed(string message) => throw new MalformedDataException(message);
+    private static void ThrowTooShort(int count, int position, int left) => throw TooShort(count, position, left);
 }
 
 /// <summary>Bytes from the wire or a disk are not of the form they should have. The sender or the file is at

@@ -1,7 +1,7 @@
-using System.Buffers;
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using System.Runtime.Intrinsics;
 using System.Text;
 using Storage.Invariants;
 
@@ -79,8 +79,9 @@ public sealed class WireWriter
     /// <param name="value">The bytes.</param>
     public void WriteBytes(ReadOnlySpan<byte> value)
     {
-        WriteInt32(value.Length);
-        WriteRaw(value);
+        Span<byte> room = Reserve(sizeof(int) + value.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(room, value.Length);
+        value.CopyTo(room[sizeof(int)..]);
     }
 
     /// <summary>Writes a 32-bit byte length and the text in UTF-8.</summary>
@@ -88,17 +89,13 @@ public sealed class WireWriter
     public void WriteString(string value)
     {
         // Nearly every text is ASCII, whose length need not be counted in a pass of its own.
-        int start = _length;
-        WriteInt32(value.Length);
-        if (Ascii.FromUtf16(value, Reserve(value.Length), out _) == OperationStatus.Done)
+        Span<byte> room = Reserve(sizeof(int) + value.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(room, value.Length);
+        if (!TryNarrow(value, room[sizeof(int)..]))
         {
-            return;
+            _length -= room.Length;
+            WriteUtf8(value);
         }
-
-        _length = start;
-        int bytes = Encoding.UTF8.GetByteCount(value);
-        WriteInt32(bytes);
-        Encoding.UTF8.GetBytes(value, Reserve(bytes));
     }
 
     /// <summary>Reserves bytes to be filled in by the caller.</summary>
@@ -134,6 +131,47 @@ public sealed class WireWriter
     {
         Invariant.Holds(position >= 0 && position + 4 <= _length);
         BinaryPrimitives.WriteInt32LittleEndian(_buffer.AsSpan(position, 4), value);
+    }
+
+    // For names as short as ours, Ascii.FromUtf16 spends most of its time on choosing a way.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static bool TryNarrow(ReadOnlySpan<char> text, Span<byte> ascii)
+    {
+        const int Step = 16;
+        if (text.Length < Step)
+        {
+            int bits = 0;
+            for (int i = 0; i < text.Length; i++)
+            {
+                bits |= text[i];
+                ascii[i] = (byte)text[i];
+            }
+
+            return bits < 0x80;
+        }
+
+        // The last step ends where the text ends, and may repeat some characters.
+        ref ushort source = ref Unsafe.As<char, ushort>(ref MemoryMarshal.GetReference(text));
+        Vector128<ushort> all = default;
+        for (nuint at = 0, last = (nuint)(text.Length - Step); ; at = Math.Min(at + Step, last))
+        {
+            Vector128<ushort> front = Vector128.LoadUnsafe(ref source, at);
+            Vector128<ushort> back = Vector128.LoadUnsafe(ref source, at + (Step / 2));
+            Vector128.Narrow(front, back).StoreUnsafe(ref MemoryMarshal.GetReference(ascii), at);
+            all |= front | back;
+            if (at == last)
+            {
+                return (all & Vector128.Create((ushort)0xFF80)) == default;
+            }
+        }
+    }
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private void WriteUtf8(string value)
+    {
+        int bytes = Encoding.UTF8.GetByteCount(value);
+        WriteInt32(bytes);
+        Encoding.UTF8.GetBytes(value, Reserve(bytes));
     }
 
     [MethodImpl(MethodImplOptions.NoInlining)]

@@ -71,7 +71,7 @@ public sealed class BlockChecksums
                 : Crc32C.Compute(bytes.Slice(at, BlockSize), checksum);
         }
 
-        return Crc32C.Compute(bytes[at..], checksum);
+        return at == bytes.Length ? checksum : Crc32C.Compute(bytes[at..], checksum);
     }
 
     /// <summary>Copies bytes into a buffer and keeps the checksums of the blocks that they fill.</summary>
@@ -115,6 +115,6 @@ public sealed class BlockChecksums
             checksum = Crc32C.AppendBlock(checksum, block);
         }
 
-        return Crc32C.Compute(bytes[at..], checksum);
+        return at == bytes.Length ? checksum : Crc32C.Compute(bytes[at..], checksum);
     }
 }

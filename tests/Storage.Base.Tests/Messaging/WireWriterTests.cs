@@ -24,6 +24,25 @@ public sealed class WireWriterTests
     }
 
     [Fact]
+    public void ACharacterBeyondAsciiIsNoticedAtEveryPlaceOfEveryLength()
+    {
+        string letters = string.Concat(Enumerable.Range('0', 50).Select(letter => (char)letter));
+        for (int length = 0; length <= letters.Length; length++)
+        {
+            for (int at = 0; at <= length; at++)
+            {
+                foreach (string other in (string[])["", "\u0080", "\u0100"])
+                {
+                    string text = letters[..length].Insert(at, other);
+                    var writer = new WireWriter();
+                    writer.WriteString(text);
+                    Assert.Equal(text, new WireReader(writer.WrittenSpan).ReadString());
+                }
+            }
+        }
+    }
+
+    [Fact]
     public void ANegativeReservationIsRefused() =>
         Assert.Throws<ArgumentOutOfRangeException>(() => new WireWriter().Reserve(-1));
 }
