@@ -15,9 +15,10 @@ internal sealed class LogLengths(OsdState state, HostedGroups groups)
     {
         int low = state.Options.LogEntries,
             high = Math.Max(low, (int)Math.Min(state.Options.LogEntriesInAll, (long)low * MostTimesLeast));
-        while (low < high)
+
+        // As a rule the largest fits, so that is tried first.
+        for (int middle = high; low < high; middle = high - ((high - low) / 2))
         {
-            int middle = high - ((high - low) / 2);
             long all = 0;
             foreach (PlacementGroup group in groups.All)
             {

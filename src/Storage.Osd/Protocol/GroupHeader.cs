@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using Storage.Cluster;
 using Storage.Wire;
 
@@ -16,11 +17,12 @@ public readonly record struct GroupHeader(PgId Group, Epoch Epoch, Epoch Interva
 
     internal void Encode(WireWriter writer)
     {
-        writer.WriteByte(FormatVersion);
-        writer.WriteInt64(Group.Pool);
-        writer.WriteUInt32(Group.Seed);
-        writer.WriteUInt32(Epoch.Value);
-        writer.WriteUInt32(Interval.Value);
+        Span<byte> bytes = writer.Reserve(21);
+        bytes[0] = FormatVersion;
+        BinaryPrimitives.WriteInt64LittleEndian(bytes[1..], Group.Pool);
+        BinaryPrimitives.WriteUInt32LittleEndian(bytes[9..], Group.Seed);
+        BinaryPrimitives.WriteUInt32LittleEndian(bytes[13..], Epoch.Value);
+        BinaryPrimitives.WriteUInt32LittleEndian(bytes[17..], Interval.Value);
     }
 
     /// <summary>Reads the header that a message's body begins with.</summary>

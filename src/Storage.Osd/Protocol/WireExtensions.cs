@@ -1,3 +1,5 @@
+using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 using Storage.Cluster;
 using Storage.Osd.Protocol;
 using Storage.Wire;
@@ -7,14 +9,25 @@ namespace Storage.Osd.Protocol;
 /// <summary>Small values that many messages and records share.</summary>
 internal static class WireExtensions
 {
+    private const int VersionBytes = 12;
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static void WriteVersion(this WireWriter writer, PgVersion version)
     {
-        writer.WriteUInt32(version.Epoch.Value);
-        writer.WriteUInt64(version.Number);
+        Span<byte> bytes = writer.Reserve(VersionBytes);
+        BinaryPrimitives.WriteUInt32LittleEndian(bytes, version.Epoch.Value);
+        BinaryPrimitives.WriteUInt64LittleEndian(bytes[4..], version.Number);
     }
 
-    public static PgVersion ReadPgVersion(this ref WireReader reader) =>
-        new(new Epoch(reader.ReadUInt32()), reader.ReadUInt64());
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static PgVersion ReadPgVersion(this ref WireReader reader)
+    {
+        ReadOnlySpan<byte> bytes = reader.ReadRaw(VersionBytes);
+        return new(
+            new Epoch(BinaryPrimitives.ReadUInt32LittleEndian(bytes)),
+            BinaryPrimitives.ReadUInt64LittleEndian(bytes[4..])
+        );
+    }
 
     /// <summary>Reads a version byte of a body whose older versions nobody has any more.</summary>
     public static void ReadExactVersion(this ref WireReader reader, byte version, string what)
@@ -22,8 +35,11 @@ internal static class WireExtensions
         byte found = reader.ReadByte();
         if (found != version)
         {
-            throw new MalformedDataException($"{what} has format version {found}; this build knows {version}");
+            throw Unknown(what, found, version);
         }
+
+        static MalformedDataException Unknown(string what, byte found, byte known) =>
+            new($"{what} has format version {found}; this build knows {known}");
     }
 
     public static Epoch ReadEpoch(this ref WireReader reader) => new(reader.ReadUInt32());

@@ -50,19 +50,22 @@ internal readonly ref struct BlockMap
 
         var reader = new WireReader(packed);
         reader.ReadVersion(FormatVersion, "block map");
-        reader.ReadByte();
-        _bits = reader.ReadByte();
-        int count = reader.ReadUInt16();
-        Size = reader.ReadUInt32();
+        ReadOnlySpan<byte> header = reader.ReadRaw(HeaderBytes - 1);
+        _bits = header[1];
+        int count = BinaryPrimitives.ReadUInt16LittleEndian(header[2..]);
+        Size = BinaryPrimitives.ReadUInt32LittleEndian(header[4..]);
         if (count == 0 || _bits != BitsFor(count) || Size > StripeLayout.LargestObjectBytes)
         {
-            throw new MalformedDataException($"a block map of {Size} bytes with {count} tags in {_bits} bits");
+            throw Garbled(Size, count, _bits);
         }
 
         Blocks = StripeLayout.BlocksOf(Size);
         _tags = reader.ReadRaw(count * sizeof(ulong));
         _indexes = reader.ReadRaw(((Blocks * _bits) + 7) / 8);
         reader.ExpectEnd();
+
+        static MalformedDataException Garbled(long size, int tags, int bits) =>
+            new($"a block map of {size} bytes with {tags} tags in {bits} bits");
     }
 
     public ReadOnlySpan<byte> Packed { get; }

@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Invariants;
@@ -152,6 +153,7 @@ internal sealed class ShardGather : ILinked<ShardGather>
         (PieceCount, Asked, MetDamage, DecodedBytes, IsBusy, Owner) = (0, 0, false, 0, false, null!);
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public bool Lacks(int shard) => !Wanted[shard].IsEmpty && Rows[shard].IsEmpty;
 
     /// <summary>Takes in what has come, decodes if that is needed and possible, and adds the pieces to ask

@@ -27,7 +27,7 @@ internal sealed class ShardPools
 
     /// <summary>Whether reads go around an OSD, because it has answered late.</summary>
     public bool IsSlow(OsdId osd, TimeSpan now) =>
-        _slow.TryGetValue(osd, out (TimeSpan Until, TimeSpan For) slow) && now < slow.Until;
+        _slow.Count > 0 && _slow.TryGetValue(osd, out (TimeSpan Until, TimeSpan For) slow) && now < slow.Until;
 
     /// <summary>An OSD has answered late. One that does so again soon after it was avoided is avoided twice as
     /// long, because each try holds a client up.</summary>

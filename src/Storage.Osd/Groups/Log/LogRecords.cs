@@ -25,10 +25,13 @@ internal sealed class LogRecords(IGroupEnvironment host, GroupState state, Group
     private bool _hasOldLog;
 
     /// <summary>The only record of a write; a write adds no other.</summary>
-    public void AppendWrite(in PgLogEntry entry, PgVersion logTail)
+    /// <param name="entry">The write's.</param>
+    /// <param name="logTail">What the log begins after from now on.</param>
+    /// <param name="packed">The entry as the primary has sent it; empty to encode it.</param>
+    public void AppendWrite(in PgLogEntry entry, PgVersion logTail, ReadOnlySpan<byte> packed = default)
     {
         _record.Clear();
-        _entryAt = PgLogRecord.WriteEntry(_record, in entry, logTail, state.Info.Objects, state.Info.Bytes);
+        _entryAt = PgLogRecord.WriteEntry(_record, in entry, logTail, state.Info.Objects, state.Info.Bytes, packed);
         store.Transaction.AppendLog(state.Collection, _record.WrittenMemory);
         if (_forgetBefore > 0)
         {

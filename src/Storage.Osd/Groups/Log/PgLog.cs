@@ -94,6 +94,9 @@ internal readonly record struct PgLogEntry(
         writer.WriteInt64(Touched.To);
     }
 
+    /// <summary>Whether bytes that <see cref="Decode"/> has taken are what <see cref="Encode"/> would write.</summary>
+    public static bool IsOfPresentFormat(ReadOnlySpan<byte> packed) => packed is [FormatVersion, ..];
+
     public static PgLogEntry Decode(ref WireReader reader)
     {
         byte format = reader.ReadVersion(FormatVersion, "log entry");

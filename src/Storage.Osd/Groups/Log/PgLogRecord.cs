@@ -38,7 +38,14 @@ internal static class PgLogRecord
     private const byte FormatVersion = 1;
 
     /// <returns>Where the entry itself begins in the writer.</returns>
-    public static int WriteEntry(WireWriter writer, in PgLogEntry entry, PgVersion logTail, long objects, long bytes)
+    public static int WriteEntry(
+        WireWriter writer,
+        in PgLogEntry entry,
+        PgVersion logTail,
+        long objects,
+        long bytes,
+        ReadOnlySpan<byte> packed = default
+    )
     {
         writer.WriteByte(FormatVersion);
         writer.WriteByte((byte)PgLogRecordKind.Entry);
@@ -46,7 +53,15 @@ internal static class PgLogRecord
         writer.WriteInt64(objects);
         writer.WriteInt64(bytes);
         int entryAt = writer.Length;
-        entry.Encode(writer);
+        if (PgLogEntry.IsOfPresentFormat(packed))
+        {
+            writer.WriteRaw(packed);
+        }
+        else
+        {
+            entry.Encode(writer);
+        }
+
         return entryAt;
     }
 

@@ -29,24 +29,24 @@ internal sealed class ReplicaWrites(
     DirectReads directReads
 )
 {
-    private readonly Queue<StalledWrite> _stalled = new();
+    private readonly Queue<ReceivedWrite> _stalled = new();
 
     private readonly GroupPools _pools = host.Pools;
 
     /// <summary>Writes that this full disk could not take yet.</summary>
     public int Stalled => _stalled.Count;
 
-    // A write that this full disk could not take yet; those after it wait too.
-    private readonly record struct StalledWrite(
-        OsdId Primary,
-        Epoch Interval,
-        PgLogEntry Entry,
-        bool WithData,
-        bool KeepsRemoved,
-        ulong[] Behind,
-        PgVersionAndCounts Counts,
-        Transaction Transaction
-    );
+    // A write as the primary has sent it. It is large, so it has fields, which are filled and read where they lie.
+    private struct ReceivedWrite
+    {
+        public OsdId Primary;
+        public PgLogEntry Entry;
+        public bool WithData;
+        public bool KeepsRemoved;
+        public ulong[] Behind;
+        public PgVersionAndCounts Counts;
+        public Transaction Transaction;
+    }
 
     /// <summary>Takes a write of the primary, unless metadata has to be fetched for it first.</summary>
     /// <returns>False if <paramref name="wait"/> is pending; nothing has changed then.</returns>
@@ -57,7 +57,7 @@ internal sealed class ReplicaWrites(
             return true;
         }
 
-        StalledWrite write = Decode(from, ref reader, data, out PgVersion committed);
+        ReadOnlySpan<byte> packed = Decode(from, ref reader, data, out ReceivedWrite write, out PgVersion committed);
         if (wait is not null)
         {
             Fetch(in write, wait);
@@ -78,7 +78,7 @@ internal sealed class ReplicaWrites(
 
         directReads.OnCommitted(committed);
         store.Erasure?.Undo.OnCommitted(committed);
-        if (_stalled.Count > 0 || !TryApply(in write))
+        if (_stalled.Count > 0 || !TryApply(in write, packed))
         {
             host.Reached(RarePath.ReplicaWriteStalled);
             _stalled.Enqueue(write);
@@ -103,12 +103,12 @@ internal sealed class ReplicaWrites(
     /// <summary>Starts to fetch the metadata that a write needs, and changes nothing.</summary>
     public void Fetch(ref WireReader reader, BufferSegment data, FetchWait wait)
     {
-        StalledWrite write = Decode(OsdId.None, ref reader, data, out _);
+        Decode(OsdId.None, ref reader, data, out ReceivedWrite write, out _);
         Fetch(in write, wait);
         _pools.Return(write.Transaction);
     }
 
-    private void Fetch(in StalledWrite write, FetchWait wait)
+    private void Fetch(in ReceivedWrite write, FetchWait wait)
     {
         IMetadataFetcher fetcher = host.Store.Fetcher;
         fetcher.FetchSteps(write.Transaction.Steps, wait);
@@ -131,44 +131,53 @@ internal sealed class ReplicaWrites(
         }
     }
 
-    private StalledWrite Decode(OsdId from, ref WireReader reader, BufferSegment data, out PgVersion committed)
+    // Returns the bytes of the log entry.
+    private ReadOnlySpan<byte> Decode(
+        OsdId from,
+        ref WireReader reader,
+        BufferSegment data,
+        out ReceivedWrite write,
+        out PgVersion committed
+    )
     {
-        bool withData = reader.ReadBoolean();
-        var counts = new PgVersionAndCounts(reader.ReadPgVersion(), reader.ReadInt64(), reader.ReadInt64());
-        PgLogEntry entry = PgLogEntry.Decode(ref reader);
+        write.Primary = from;
+        write.WithData = reader.ReadBoolean();
+        write.Counts = new PgVersionAndCounts(reader.ReadPgVersion(), reader.ReadInt64(), reader.ReadInt64());
+        WireReader atEntry = reader;
+        write.Entry = PgLogEntry.Decode(ref reader);
+        ReadOnlySpan<byte> packed = atEntry.ReadRaw(reader.Position - atEntry.Position);
+        ObjectId id = write.Entry.Object;
         int count = reader.ReadCount(8);
-        ulong[] behind = count == 0 ? [] : new ulong[count];
+        write.Behind = count == 0 ? [] : new ulong[count];
         for (int i = 0; i < count; i++)
         {
-            behind[i] = reader.ReadUInt64();
+            write.Behind[i] = reader.ReadUInt64();
         }
 
-        Transaction transaction = _pools.TakeTransaction();
-        if (withData)
+        Transaction transaction = write.Transaction = _pools.TakeTransaction();
+        if (write.WithData)
         {
             transaction.Decode(ref reader, data);
             foreach (ref readonly TransactionStep step in transaction.Steps)
             {
                 if (
                     step.Collection != state.Collection
-                    || !StoredIds.IsOf(entry.Object, step.Object)
-                    || (step.Destination is { } destination && !StoredIds.IsOf(entry.Object, destination))
+                    || !StoredIds.IsOf(id, step.Object)
+                    || (step.Destination is { } destination && !StoredIds.IsOf(id, destination))
                 )
                 {
                     transaction.Clear();
-                    throw new MalformedDataException(
-                        $"pg {state.Id}: a write of {entry.Object} that reaches outside the PG"
-                    );
+                    throw new MalformedDataException($"pg {state.Id}: a write of {id} that reaches outside the PG");
                 }
             }
         }
 
         committed = reader.Remaining > 0 ? reader.ReadPgVersion() : PgVersion.Zero;
-        bool keepsRemoved = reader.Remaining > 0 && reader.ReadBoolean();
-        return new StalledWrite(from, state.Interval, entry, withData, keepsRemoved, behind, counts, transaction);
+        write.KeepsRemoved = reader.Remaining > 0 && reader.ReadBoolean();
+        return packed;
     }
 
-    private bool IsNext(in StalledWrite write) =>
+    private bool IsNext(in ReceivedWrite write) =>
         write.Entry.Version > state.Info.LastUpdate
         && write.Entry.Version.Number
             == (_stalled.Count > 0 ? _stalled.Last().Entry.Version.Number : state.Info.LastUpdate.Number) + 1;
@@ -187,7 +196,7 @@ internal sealed class ReplicaWrites(
         }
     }
 
-    private bool TryApply(in StalledWrite write)
+    private bool TryApply(in ReceivedWrite write, ReadOnlySpan<byte> packedEntry)
     {
         store.Receipts.BeforeWrite(write.Entry, write.Transaction);
 
@@ -224,7 +233,7 @@ internal sealed class ReplicaWrites(
             counts.Doubt();
         }
 
-        log.AppendWrite(write.Entry, trim > state.Info.LogTail ? trim : state.Info.LogTail);
+        log.AppendWrite(write.Entry, trim > state.Info.LogTail ? trim : state.Info.LogTail, packedEntry);
         if (!store.TrySubmit(CommitKind.ReplicaWrite, write.Primary, write.Entry.Version))
         {
             state.Info.LastUpdate = before;
@@ -261,7 +270,7 @@ internal sealed class ReplicaWrites(
 
     // With its steps, an entry that gives data up makes its objects whole. Without them, they have to be recovered.
     // Returns what was missing of the object before.
-    private (ObjectId Id, PgVersion Need, bool IsDamaged)[] TakeLoss(StalledWrite write)
+    private (ObjectId Id, PgVersion Need, bool IsDamaged)[] TakeLoss(ReceivedWrite write)
     {
         PgLogEntry entry = write.Entry;
         (ObjectId Id, PgVersion Version)[] changed =
@@ -297,7 +306,7 @@ internal sealed class ReplicaWrites(
 
     // The same on the member: the objects of the entry that its cursor covers, where it gets no data.
     // Returns those that it misses from now on.
-    private ObjectId[] TakeClonesBehind(StalledWrite write)
+    private ObjectId[] TakeClonesBehind(ReceivedWrite write)
     {
         List<ObjectId> missing = [];
         foreach (ulong snapshot in write.Behind)
@@ -342,7 +351,7 @@ internal sealed class ReplicaWrites(
     /// <summary>Tries the stalled writes again.</summary>
     public void Retry()
     {
-        while (_stalled.TryPeek(out StalledWrite write) && TryApply(in write))
+        while (_stalled.TryPeek(out ReceivedWrite write) && TryApply(in write, packedEntry: default))
         {
             _stalled.Dequeue();
         }
@@ -353,7 +362,7 @@ internal sealed class ReplicaWrites(
     /// <summary>The interval is over.</summary>
     public void Abandon()
     {
-        while (_stalled.TryDequeue(out StalledWrite stalled))
+        while (_stalled.TryDequeue(out ReceivedWrite stalled))
         {
             stalled.Transaction.Clear();
         }

@@ -202,6 +202,7 @@ internal sealed class Replication : IEntryWriter
         writes.Count++;
         writes.Last = version;
         WireWriter? packed = null;
+        ReadOnlySpan<byte> entry = PackedEntryOf(write);
         foreach (PeerState peer in _state.Peers.Values)
         {
             if (peer.IsActivated)
@@ -211,7 +212,7 @@ internal sealed class Replication : IEntryWriter
                     NoteForBackfill(peer, backfill, write, source);
                 }
 
-                Send(peer, write, ref packed);
+                Send(peer, write, entry, ref packed);
             }
         }
 
@@ -325,10 +326,10 @@ internal sealed class Replication : IEntryWriter
     }
 
     // Where all members store the same, those that take the data get one message: it is packed for the first of them.
-    private void Send(PeerState peer, InFlightWrite write, ref WireWriter? packed)
+    private void Send(PeerState peer, InFlightWrite write, ReadOnlySpan<byte> entry, ref WireWriter? packed)
     {
         bool withData = !write.EntryOnly.Contains(peer.Osd);
-        packed = withData && packed is not null ? packed : Pack(peer, write, withData);
+        packed = withData && packed is not null ? packed : Pack(peer, write, entry, withData);
         if (withData)
         {
             // This disk's growth says nothing of another shard's. Old blocks stay a while, so all new ones count.
@@ -348,14 +349,14 @@ internal sealed class Replication : IEntryWriter
         _memberSteps?.Clear(); // the host holds the data
     }
 
-    private WireWriter Pack(PeerState peer, InFlightWrite write, bool withData)
+    private WireWriter Pack(PeerState peer, InFlightWrite write, ReadOnlySpan<byte> entry, bool withData)
     {
         WireWriter body = _state.Begin();
         body.WriteBoolean(withData);
         body.WriteVersion(write.Counts.TrimTo);
         body.WriteInt64(write.Counts.Objects);
         body.WriteInt64(write.Counts.Bytes);
-        write.Entry.Encode(body);
+        body.WriteRaw(entry);
         int countAt = body.Length,
             count = 0;
         body.WriteInt32(0);
@@ -402,6 +403,15 @@ internal sealed class Replication : IEntryWriter
         return body;
     }
 
+    // The log has no gaps, and is trimmed only of what is committed.
+    private ReadOnlySpan<byte> PackedEntryOf(InFlightWrite write)
+    {
+        PackedEntries entries = _state.Log.Entries;
+        int index = entries.Count - 1 - (int)(_state.Info.LastUpdate.Number - write.Entry.Version.Number);
+        Invariant.Holds(entries.VersionAt(index) == write.Entry.Version, "the log lacks a write in flight");
+        return entries.Packed(index);
+    }
+
     private Transaction StepsOf(InFlightWrite write, int shard)
     {
         if (_memberSteps is null)
@@ -426,7 +436,7 @@ internal sealed class Replication : IEntryWriter
                 {
                     _host.Reached(RarePath.WriteResent);
                     WireWriter? packed = null;
-                    Send(peer, write, ref packed);
+                    Send(peer, write, PackedEntryOf(write), ref packed);
                 }
             }
 

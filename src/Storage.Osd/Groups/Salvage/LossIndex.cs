@@ -41,9 +41,8 @@ internal sealed class LossIndex(IGroupEnvironment host, GroupState state)
     /// <summary>Adds to a transaction the entries that it makes necessary.</summary>
     public void BeforeSubmit(Transaction transaction)
     {
-        for (int i = 0, count = transaction.Count; i < count; i++)
+        foreach (ref readonly TransactionStep step in transaction.Steps)
         {
-            ref readonly TransactionStep step = ref transaction.Steps[i];
             if (step is { Code: TransactionCode.SetAttribute, Name: LostRanges.Attribute })
             {
                 Enter(step.Object!.WithSnapshot(ObjectId.NoSnapshot), transaction);
