@@ -43,10 +43,18 @@ internal sealed partial class Meter(bool countsInstructions)
     /// <param name="count">Its requests.</param>
     /// <param name="writes">They change data.</param>
     /// <param name="prepare">Makes the requests, which is not counted, and gives what runs them.</param>
-    public void Measure(string name, int count, bool writes, Func<Func<Task>> prepare)
+    /// <param name="leadIn">For so long the load has run when the count begins.</param>
+    public void Measure(string name, int count, bool writes, Func<Func<Task>> prepare, TimeSpan leadIn = default)
     {
         Run(prepare());
         Rest();
+        for (TimeSpan end = Loop.Now + leadIn; Loop.Now < end; )
+        {
+            Run(prepare());
+        }
+
+        Run(() => Task.WhenAll(Stores.Select(store => store.CheckpointAsync())));
+        Loop.RunFor(TimeSpan.FromMilliseconds(1)); // what the checkpoints have freed goes back
         Func<Task> load = prepare();
         Count($"{name}/load", count, () => Run(load));
         if (writes)

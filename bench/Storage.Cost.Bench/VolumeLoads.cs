@@ -13,6 +13,9 @@ internal sealed class VolumeLoads(MeteredCluster cluster, string layout)
     private const int Block = 4096;
     private const int Requests = 1000;
 
+    // A store treats a lasting load differently from a burst, and needs a quarter of a second to tell them apart.
+    private static readonly TimeSpan s_leadIn = TimeSpan.FromMilliseconds(260);
+
     private readonly Random _random = new(2);
     private readonly byte[] _data = new byte[1 << 20];
     private VolumeSession _session = null!;
@@ -25,11 +28,17 @@ internal sealed class VolumeLoads(MeteredCluster cluster, string layout)
         (bool, int)[] loads = layout == "copies" ? [(false, 32), (true, 32), (true, 1)] : [(false, 32), (true, 32)];
         foreach ((bool writes, int depth) in loads)
         {
-            cluster.Meter.Measure($"{layout} {(writes ? "write" : "read")} {depth}", Requests, writes, () =>
-            {
-                _left = Requests;
-                return () => Task.WhenAll(Enumerable.Range(0, depth).Select(_ => WorkAsync(writes)));
-            });
+            cluster.Meter.Measure(
+                $"{layout} {(writes ? "write" : "read")} {depth}",
+                Requests,
+                writes,
+                () =>
+                {
+                    _left = Requests;
+                    return () => Task.WhenAll(Enumerable.Range(0, depth).Select(_ => WorkAsync(writes)));
+                },
+                writes ? s_leadIn : default
+            );
         }
     }
 

@@ -91,6 +91,7 @@ internal static class StoreBench
         LoopProbe.Start(loop);
         DiskObjectStore store = await OpenAsync(loop, settings);
         store.Failed += error => throw new IOException("the store failed", error);
+        store.MayWriteOnce = settings.Place == WriteBackPlace.Adaptive;
         store.SetCompression(Collection.Group.Pool, new CompressionSettings(settings.Compression));
         var create = new Transaction();
         create.CreateCollection(Collection);

@@ -145,6 +145,9 @@ public static class FormatLevel
     /// <summary>An OSD's partitions may be encrypted; older releases would not open them, nor keep their key.</summary>
     public const byte EncryptedDisks = SickDisks;
 
+    /// <summary>A store may write small blocks beside their commit; older releases could not replay that.</summary>
+    public const byte SideWrites = SickDisks;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = SickDisks;
 }

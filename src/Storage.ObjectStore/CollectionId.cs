@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Globalization;
 using Storage.Cluster;
 using Storage.Wire;
@@ -72,8 +73,9 @@ public readonly record struct CollectionId : IComparable<CollectionId>
     /// <summary>Writes <c>pool(8) seed(4)</c>, and <c>shard(1)</c> where it is asked for.</summary>
     internal void Encode(WireWriter writer, bool withShard)
     {
-        writer.WriteInt64(_pool);
-        writer.WriteUInt32(_seed);
+        Span<byte> group = writer.Reserve(12);
+        BinaryPrimitives.WriteInt64LittleEndian(group, _pool);
+        BinaryPrimitives.WriteUInt32LittleEndian(group[8..], _seed);
         if (withShard)
         {
             writer.WriteByte(Shard);

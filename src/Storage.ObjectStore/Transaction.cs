@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Storage.Cluster;
 using Storage.Reactor;
 using Storage.Wire;
@@ -121,15 +122,6 @@ public sealed class Transaction
 {
     private const byte FormatVersion = 1;
 
-    // Beside a step's code: its collections have a shard(1) behind their seed. Who does not know it refuses the step.
-    private const byte HasShards = 0x80;
-
-    // Beside the code of a Write, from format level 5 on.
-    private const byte PlacedAtOnce = 0x40;
-    private static readonly string[] s_letters =
-    [
-        .. Enumerable.Range(0, 128).Select(letter => ((char)letter).ToString()),
-    ];
     private const int KeptValueBytes = 4 << 10;
 
     // Steps are large and hold references, so they are filled where they lie. Those beyond the count are all zeroes.
@@ -354,27 +346,32 @@ public sealed class Transaction
     /// <param name="data">As many bytes as the step writes; a reference is added. Nothing for other steps.</param>
     public void Append(in TransactionStep step, BufferSegment data)
     {
-        data.Buffer?.Retain();
-        ref TransactionStep copy = ref Next();
-        copy = step;
-        copy.Data = data;
-        if (step.Code == TransactionCode.SetAttribute)
+        switch (step.Code)
         {
-            copy.Value = Keep(step.Value.Span); // the other may be cleared, and used again, before this one
+            case TransactionCode.Write:
+                Write(step.Collection, step.Object!, step.Offset, data);
+                _steps[_count - 1].IsPlacedAtOnce = step.IsPlacedAtOnce;
+                break;
+            case TransactionCode.SetAttribute:
+                SetAttribute(step.Collection, step.Object!, step.Name!, step.Value.Span);
+                break;
+            default:
+                Next() = step;
+                break;
         }
-
-        _dataLength = checked(_dataLength + data.Length);
     }
 
     /// <summary>Forgets the steps and gives the data references back.</summary>
     public void Clear()
     {
-        foreach (ref readonly TransactionStep step in Steps)
+        Span<TransactionStep> steps = _steps.AsSpan(0, _count);
+        foreach (ref readonly TransactionStep step in steps)
         {
             step.Data.Buffer?.Release();
         }
 
-        _steps.AsSpan(0, _count).Clear();
+        steps.Clear();
+
         _count = 0;
         _dataLength = 0;
         _valuesLength = 0;
@@ -393,7 +390,7 @@ public sealed class Transaction
         writer.WriteInt32(_count);
         foreach (ref readonly TransactionStep step in Steps)
         {
-            EncodeStep(writer, in step);
+            StepFormat.Encode(writer, in step);
         }
     }
 
@@ -409,7 +406,8 @@ public sealed class Transaction
         int used = 0;
         for (int i = 0; i < count; i++)
         {
-            TransactionStep step = DecodeStep(ref reader, this);
+            ref TransactionStep step = ref Next();
+            StepFormat.Decode(ref reader, ref step, this);
             if (step.Code == TransactionCode.Write)
             {
                 if (step.Length < 0 || step.Length > data.Length - used)
@@ -424,8 +422,6 @@ public sealed class Transaction
                 used += (int)step.Length;
                 _dataLength += (int)step.Length;
             }
-
-            Next() = step;
         }
 
         if (used != data.Length)
@@ -434,72 +430,7 @@ public sealed class Transaction
         }
     }
 
-    internal static void EncodeStep(WireWriter writer, in TransactionStep step)
-    {
-        bool hasShards = (step.Collection.Shard | step.DestinationCollection.Shard) != 0;
-        writer.WriteByte(
-            (byte)((byte)step.Code | (hasShards ? HasShards : 0) | (step.IsPlacedAtOnce ? PlacedAtOnce : 0))
-        );
-        step.Collection.Encode(writer, hasShards);
-        step.Object?.Encode(writer);
-        switch (step.Code)
-        {
-            case TransactionCode.Write or TransactionCode.Zero:
-                writer.WriteInt64(step.Offset);
-                writer.WriteInt64(step.Length);
-                break;
-            case TransactionCode.Truncate or TransactionCode.TrimLog:
-                writer.WriteInt64(step.Offset);
-                break;
-            case TransactionCode.AppendLog:
-                writer.WriteBytes(step.Value.Span);
-                break;
-            case TransactionCode.Clone:
-                step.Destination!.Encode(writer);
-                break;
-            case TransactionCode.CloneRange:
-                step.Destination!.Encode(writer);
-                writer.WriteInt64(step.Offset);
-                writer.WriteInt64(step.Length);
-                writer.WriteInt64(step.DestinationOffset);
-                break;
-            case TransactionCode.Move:
-                step.DestinationCollection.Encode(writer, hasShards);
-                step.Destination!.Encode(writer);
-                break;
-            case TransactionCode.SplitCollection:
-                step.DestinationCollection.Encode(writer, hasShards);
-                writer.WriteByte((byte)step.Offset);
-                writer.WriteUInt32((uint)step.Length);
-                break;
-            case TransactionCode.SetAttribute:
-                writer.WriteString(step.Name!);
-                writer.WriteBytes(step.Value.Span);
-                break;
-            case TransactionCode.RemoveAttribute:
-                writer.WriteString(step.Name!);
-                break;
-            case TransactionCode.SetOmap or TransactionCode.RemoveOmapRange:
-                writer.WriteBytes(step.Key.Span);
-                writer.WriteBytes(step.Value.Span);
-                break;
-            case TransactionCode.RemoveOmap:
-                writer.WriteBytes(step.Key.Span);
-                break;
-            default:
-                break;
-        }
-    }
-
-    // Every write sets an attribute with a name of one letter.
-    private static string ReadName(ref WireReader reader)
-    {
-        ReadOnlySpan<byte> name = reader.ReadBytes();
-        return name.Length == 1 && name[0] < s_letters.Length
-            ? s_letters[name[0]]
-            : System.Text.Encoding.UTF8.GetString(name);
-    }
-
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private ref TransactionStep Next()
     {
         if (_count == _steps.Length)
@@ -517,7 +448,7 @@ public sealed class Transaction
         return ref step;
     }
 
-    private ReadOnlyMemory<byte> Keep(ReadOnlySpan<byte> value)
+    internal ReadOnlyMemory<byte> Keep(ReadOnlySpan<byte> value)
     {
         if (value.Length > _values.Length - _valuesLength)
         {
@@ -525,96 +456,9 @@ public sealed class Transaction
             _valuesLength = 0;
         }
 
-        Memory<byte> kept = _values.AsMemory(_valuesLength, value.Length);
-        value.CopyTo(kept.Span);
-        _valuesLength += value.Length;
-        return kept;
-    }
-
-    /// <summary>Reads one step, without the data of a write.</summary>
-    /// <param name="reader">Where from.</param>
-    /// <param name="keeper">The transaction that it becomes part of, which keeps the value of an attribute; null: that
-    /// has memory of its own.</param>
-    internal static TransactionStep DecodeStep(ref WireReader reader, Transaction? keeper = null)
-    {
-        byte code = reader.ReadByte();
-        bool hasShards = (code & HasShards) != 0;
-        bool isPlacedAtOnce = (code & ~HasShards) == ((byte)TransactionCode.Write | PlacedAtOnce);
-        var step = new TransactionStep
-        {
-            Code = isPlacedAtOnce ? TransactionCode.Write : (TransactionCode)(code & ~HasShards),
-            IsPlacedAtOnce = isPlacedAtOnce,
-            Collection = CollectionId.Decode(ref reader, hasShards),
-        };
-        if (
-            step.Code
-            is not (
-                TransactionCode.CreateCollection
-                or TransactionCode.RemoveCollection
-                or TransactionCode.SplitCollection
-                or TransactionCode.AppendLog
-                or TransactionCode.TrimLog
-            )
-        )
-        {
-            step.Object = ObjectId.Decode(ref reader);
-        }
-
-        switch (step.Code)
-        {
-            case TransactionCode.Write or TransactionCode.Zero:
-                step.Offset = reader.ReadInt64();
-                step.Length = reader.ReadInt64();
-                break;
-            case TransactionCode.Truncate or TransactionCode.TrimLog:
-                step.Offset = reader.ReadInt64();
-                break;
-            case TransactionCode.AppendLog:
-                step.Value = reader.ReadBytes().ToArray();
-                break;
-            case TransactionCode.Clone:
-                step.Destination = ObjectId.Decode(ref reader);
-                break;
-            case TransactionCode.CloneRange:
-                step.Destination = ObjectId.Decode(ref reader);
-                step.Offset = reader.ReadInt64();
-                step.Length = reader.ReadInt64();
-                step.DestinationOffset = reader.ReadInt64();
-                break;
-            case TransactionCode.Move:
-                step.DestinationCollection = CollectionId.Decode(ref reader, hasShards);
-                step.Destination = ObjectId.Decode(ref reader);
-                break;
-            case TransactionCode.SplitCollection:
-                step.DestinationCollection = CollectionId.Decode(ref reader, hasShards);
-                step.Offset = reader.ReadByte();
-                step.Length = reader.ReadUInt32();
-                break;
-            case TransactionCode.SetAttribute:
-                step.Name = ReadName(ref reader);
-                ReadOnlySpan<byte> value = reader.ReadBytes();
-                step.Value = keeper is null ? value.ToArray() : keeper.Keep(value);
-                break;
-            case TransactionCode.RemoveAttribute:
-                step.Name = ReadName(ref reader);
-                break;
-            case TransactionCode.SetOmap or TransactionCode.RemoveOmapRange:
-                step.Key = reader.ReadBytes().ToArray();
-                step.Value = reader.ReadBytes().ToArray();
-                break;
-            case TransactionCode.RemoveOmap:
-                step.Key = reader.ReadBytes().ToArray();
-                break;
-            case TransactionCode.Touch
-            or TransactionCode.Remove
-            or TransactionCode.ClearOmap
-            or TransactionCode.CreateCollection
-            or TransactionCode.RemoveCollection:
-                break;
-            default:
-                throw new MalformedDataException($"transaction step {(byte)step.Code} is unknown");
-        }
-
-        return step;
+        int start = _valuesLength;
+        value.CopyTo(_values.AsSpan(start));
+        _valuesLength = start + value.Length;
+        return new ReadOnlyMemory<byte>(_values, start, value.Length);
     }
 }

@@ -221,6 +221,9 @@ public sealed record OsdOptions
     /// <summary>See <see cref="KnownSettings.ReadCacheLimit"/>.</summary>
     internal long ReadCacheLimitBytes { get; private init; } = KnownSettings.ReadCacheLimit.Usual;
 
+    /// <summary>See <see cref="KnownSettings.WriteOnce"/>.</summary>
+    internal bool WritesOnce { get; private init; } = KnownSettings.WriteOnce.Usual;
+
     /// <summary>See <see cref="KnownSettings.TierTimeScale"/>.</summary>
     internal double TierTimeScale { get; private init; } = KnownSettings.TierTimeScale.Usual;
 
@@ -245,6 +248,7 @@ public sealed record OsdOptions
             MostLogEntries = KnownSettings.MaxLogEntries.In(map, osd, MostLogEntries),
             MemoryTargetBytes = KnownSettings.MemoryTarget.In(map, osd, MemoryTargetBytes),
             ReadCacheLimitBytes = KnownSettings.ReadCacheLimit.In(map, osd, ReadCacheLimitBytes),
+            WritesOnce = KnownSettings.WriteOnce.In(map, osd, WritesOnce),
             TierTimeScale = KnownSettings.TierTimeScale.In(map, TierTimeScale),
             ClusterNetwork = map.Level >= FormatLevel.ClusterNetwork ? KnownSettings.ClusterNetwork.In(map) : null,
             WorkProfileName = KnownSettings.WorkProfile.In(map, osd, WorkProfileName),

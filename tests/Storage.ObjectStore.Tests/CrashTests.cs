@@ -49,13 +49,16 @@ public sealed class CrashTests
     [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, true)]
     [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, true)]
     [InlineData(13, WriteBackPlace.InPlace, PoolCompression.None, false, true, true)]
+    [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, false, false, true)]
+    [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, false, false, true)]
     public void EveryCrashPointMountsToATransactionBoundaryAtOrAfterTheLastAcknowledged(
         int seed,
         WriteBackPlace place,
         PoolCompression compression,
         bool paced = false,
         bool separateJournal = false,
-        bool readCache = false
+        bool readCache = false,
+        bool writesOnce = false
     )
     {
         var random = new Random(seed);
@@ -64,6 +67,7 @@ public sealed class CrashTests
             {
                 CheckpointInterval = TimeSpan.FromMilliseconds(paced ? 1 : 0),
                 SeparateJournal = separateJournal,
+                WritesOnceAtAnyLoad = true,
             },
             place,
             discard: seed % 2 == 0,
@@ -121,6 +125,7 @@ public sealed class CrashTests
                 transaction.PlaceWritesAtOnce();
             }
 
+            disk.MayWriteOnce = writesOnce && step % 4 != 0;
             memory.Submit(transaction, null, 0);
             disk.Submit(transaction, log, (ulong)step);
             transaction.Clear();
@@ -146,6 +151,7 @@ public sealed class CrashTests
         }
 
         Assert.True(databases.Count > 1);
+        Assert.Equal(writesOnce, disk.WrittenOnceBytes > 0);
         Assert.Equal(compression != PoolCompression.None, sawCompressed);
         Assert.Equal(readCache, disk.ReadCache is { Hits: > 0, Errors: > 0 });
         reads.Start(disk, readCache ? 30 : 0); // in flight when the store ends

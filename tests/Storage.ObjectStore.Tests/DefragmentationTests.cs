@@ -73,6 +73,27 @@ public sealed class DefragmentationTests
     }
 
     [Fact]
+    public void FlashIsPutInOrderOnlyWhereItIsReadAtLength()
+    {
+        using var kit = new StoreKit(s_options with { SeparateJournal = false }, WriteBackPlace.NewSpace);
+        var target = new ScatteredObject(kit, kit.Open(), 256);
+        for (int block = 0; block < 256; block += 2)
+        {
+            target.Write(block);
+            kit.Loop.RunFor(TimeSpan.FromMilliseconds(1));
+        }
+
+        target.Checkpoint();
+        kit.Loop.RunFor(TimeSpan.FromMinutes(5));
+        Assert.Equal(0, target.Store.DefragmentedBytes);
+
+        kit.Read(target.Store, C, O, 0, 64 * BlockBytes);
+        kit.Loop.RunFor(TimeSpan.FromMinutes(5));
+        Assert.Equal(64 * BlockBytes, target.Store.DefragmentedBytes);
+        target.VerifyAndClose();
+    }
+
+    [Fact]
     public void ClientsKeepNineTenthsOfAHardDisk()
     {
         using var kit = new StoreKit(s_options) { AccessTime = s_seek };

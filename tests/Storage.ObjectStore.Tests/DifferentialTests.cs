@@ -30,10 +30,13 @@ public sealed class DifferentialTests
     [InlineData(16, PoolCompression.None, 0.0)]
     [InlineData(14, PoolCompression.Lz4, 0.0)]
     [InlineData(22, PoolCompression.Zstd, 0.02)]
+    [InlineData(1, PoolCompression.None, null, true)]
+    [InlineData(5, PoolCompression.Lz4, null, true)]
     public void MemoryAndDiskStoreAgreeAcrossRemountsAndCrashes(
         int seed,
         PoolCompression compression,
-        double? readCacheFaults = null
+        double? readCacheFaults = null,
+        bool writesOnce = false
     )
     {
         var random = new Random(seed);
@@ -43,6 +46,7 @@ public sealed class DifferentialTests
             JournalBytes = 1 << 20,
             DirectWriteBytes = 16 << 10,
             CheckpointBytes = 256 << 10,
+            WritesOnceAtAnyLoad = true,
             DataCacheBytes = seed % 2 * (8 << 20),
             TableCacheBytes = seed / 2 % 2 * (8 << 10),
             Defragmentation = seed % 3 == 2 ? DefragmentationMode.Eager : DefragmentationMode.WhereItPays,
@@ -84,6 +88,7 @@ public sealed class DifferentialTests
             }
 
             memory.Submit(transaction, null, 0);
+            disk.MayWriteOnce = writesOnce && step % 4 != 0;
             disk.Submit(transaction, log, ++token);
             transaction.Clear();
             Assert.True(

@@ -16,7 +16,10 @@ public sealed class ReadOrderTests
     public void AReadShowsNoTransactionThatWasSubmittedAfterIt(int seed, PoolCompression compression)
     {
         var random = new Random(seed);
-        using var kit = new StoreKit(inMemory: true) { Compression = compression };
+        using var kit = new StoreKit(StoreKit.Small with { WritesOnceAtAnyLoad = true }, inMemory: true)
+        {
+            Compression = compression,
+        };
         var model = new MemoryObjectStore(kit.Loop, new Random(1), new MemoryDisk(), new() { Pool = kit.Pool });
         DiskObjectStore disk = kit.Open();
         var generator = new TransactionGenerator(random, kit.Pool) { Overwrites = 30, Compressible = true };
@@ -26,6 +29,7 @@ public sealed class ReadOrderTests
         transaction.CreateCollection(TransactionGenerator.Collections[1]);
         for (int step = 0; step < 200; step++, transaction = generator.Next(model))
         {
+            disk.MayWriteOnce = step % 3 != 0;
             model.Submit(transaction, null, 0);
             disk.Submit(transaction, null, 0);
             transaction.Clear();

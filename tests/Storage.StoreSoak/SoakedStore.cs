@@ -91,6 +91,7 @@ internal sealed class SoakedStore(
             {
                 MemoryTargetBytes = memory,
                 WriteBackPlace = place,
+                WritesOnceAtAnyLoad = place == WriteBackPlace.NewSpace,
                 TableCacheBytes = place == WriteBackPlace.InPlace ? 0 : 64 << 10,
                 Defragmentation =
                     place == WriteBackPlace.Adaptive ? DefragmentationMode.WhereItPays : DefragmentationMode.Eager,
@@ -105,6 +106,7 @@ internal sealed class SoakedStore(
                         : null,
             }
         );
+        store.MayWriteOnce = place != WriteBackPlace.InPlace;
         store.Failed += error => throw new IOException("the store failed", error);
         foreach (CollectionId collection in Workload.Collections)
         {

@@ -23,6 +23,7 @@ internal sealed record LargeSettings
         restart  kills a process under such writes with SIGKILL, and times a new one until it has read and written.
         --cold   first takes the database out of the kernel's page cache. Without it, the database is first read
                  into that cache.
+        --twice  sends all small writes through the journal, as osd_write_once=false does.
         """;
 
     public string Folder { get; init; } = string.Empty;
@@ -48,6 +49,8 @@ internal sealed record LargeSettings
     public int Depth { get; init; } = 32;
 
     public int Kills { get; init; } = 3;
+
+    public bool WritesTwice { get; init; }
 
     public bool IsCold { get; init; }
 
@@ -79,6 +82,7 @@ internal sealed record LargeSettings
                 "--warm-up" => settings with { WarmUp = TimeSpan.FromSeconds(Number(1, 86_400)) },
                 "--depth" => settings with { Depth = (int)Number(1, 4096) },
                 "--kills" => settings with { Kills = (int)Number(1, 1000) },
+                "--twice" => settings with { WritesTwice = true },
                 "--cold" => settings with { IsCold = true },
                 _ => throw new FormatException($"unknown argument {args[i]}"),
             };

@@ -53,6 +53,7 @@ internal sealed partial record LargeStore(long Objects, int ObjectBytes, int Sna
             Path.Combine(settings.Folder, DiskObjectStore.DatabaseName),
             isFilling ? options with { DirectWriteBytes = StoreLimits.BlockSize } : options
         );
+        store.MayWriteOnce = !settings.WritesTwice;
         store.Failed += error => throw new IOException("the store failed", error);
         return store;
     }

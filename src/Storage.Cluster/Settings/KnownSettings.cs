@@ -229,6 +229,15 @@ public static class KnownSettings
             "The room that the database leaves would else be unused."
         );
 
+    public static Setting<bool> WriteOnce { get; } =
+        Declare(
+            "osd_write_once",
+            Switch("true", "false"),
+            "true",
+            "on busy flash, small blocks go straight to free space instead of through the journal",
+            "That saves two fifths of the wear. A disk that is slow to flush may commit faster without it."
+        );
+
     public static Setting<bool> ScrubAutoRepair { get; } =
         Declare(
             "osd_scrub_auto_repair",

@@ -45,6 +45,8 @@ internal sealed class OsdDiskIndicator(ReactorLoop loop, IBlockDevice device) : 
             .Add(store.FragmentedBytes);
         page.Counter("storage_disk_defragmented_bytes_total", "Scattered data that was put in order")
             .Add(store.DefragmentedBytes);
+        page.Counter("storage_disk_written_once_bytes_total", "Small writes that have bypassed the journal")
+            .Add(store.WrittenOnceBytes);
         page.Gauge("storage_disk_cache_bytes", "In memory")
             .Add(store.DataCacheBytes, ("kind", "data"))
             .Add(store.MetadataBytes, ("kind", "metadata"));

@@ -26,6 +26,7 @@ public sealed class DiskObjectStore
         IMemoryTarget,
         IReadCachingStore,
         IWatchedStore,
+        IWriteOnceStore,
         IDisposable
 {
     /// <summary>Name of the block file (or of a link to a raw device) in the store's directory.</summary>
@@ -332,6 +333,16 @@ public sealed class DiskObjectStore
 
     /// <inheritdoc/>
     public void Probe(bool thorough) => _parts.Probe(thorough);
+
+    /// <inheritdoc/>
+    public bool MayWriteOnce
+    {
+        get => _parts.WriteOnce.IsAllowed;
+        set => _parts.WriteOnce.IsAllowed = value;
+    }
+
+    /// <summary>Bytes of small writes that have bypassed the journal since the store was opened.</summary>
+    public long WrittenOnceBytes => _parts.WriteOnce.Blocks * StoreLimits.BlockSize;
 
     /// <summary>Bytes that data read before takes in memory.</summary>
     public long DataCacheBytes => _parts.Cache.Bytes;

@@ -73,6 +73,8 @@ internal sealed class StoreParts : IDisposable
         References = new UnitReferences(Space, Freed);
 
         // The ways to the disk: the journal, large writes, and write-back of small ones.
+        var writer = new DataWriter(device, super, Health, ready: OnDataReady);
+        var sideWrites = new GatheredWrites(writer, Pool, areSideWrites: true);
         Journal = new Journal(
             loop,
             journalDevice ?? device,
@@ -80,10 +82,11 @@ internal sealed class StoreParts : IDisposable
             Pool,
             Memory,
             Health,
+            sideWrites,
+            Speed,
             full: () => Checkpointer!.Request(),
-            written: () => Checkpointer!.OnJournalWritten()
+            written: OnCommitted
         );
-        var writer = new DataWriter(device, super, Health, ready: OnDataReady);
         var packing = new PackQueue(
             loop,
             Pool,
@@ -92,7 +95,7 @@ internal sealed class StoreParts : IDisposable
             options.InlineCompression ? _packer : null,
             install: (job, runs, checksums) => _installer!.Install(job, runs, checksums)
         );
-        var inFlight = new UnitsInFlight(writer, packing);
+        var inFlight = new UnitsInFlight(writer, packing, sideWrites);
         var unpacker = new BlobUnpacker(_packer);
         _writeBack = new WriteBack(
             loop,
@@ -229,10 +232,21 @@ internal sealed class StoreParts : IDisposable
             Ledger
         );
         Figures = new SpaceFigures(super, Space, Freed, Overlays, Objects, Room, options.FullRatio);
+        WriteOnce = new WriteOncePolicy(Speed, _writeBack, Space, Figures, options.WritesOnceAtAnyLoad);
         Committer = new Committer(
             new TransactionCheck(Objects),
             new SpaceLimit(super, SpaceParts, Freed, Figures, Checkpointer, options.FullRatio),
-            new WritePlanner(Objects, Space, Compressions, packing, writer, Pool, options.DirectWriteBytes),
+            new WritePlanner(
+                Objects,
+                Space,
+                Compressions,
+                packing,
+                writer,
+                WriteOnce,
+                sideWrites,
+                Pool,
+                options.DirectWriteBytes
+            ),
             Journal,
             _steps,
             Health
@@ -298,6 +312,8 @@ internal sealed class StoreParts : IDisposable
     public BlockMending Mending { get; }
 
     public Journal Journal { get; }
+
+    public WriteOncePolicy WriteOnce { get; }
 
     public Committer Committer { get; }
 
@@ -431,9 +447,15 @@ internal sealed class StoreParts : IDisposable
         Freed.OnFailed();
     }
 
+    private void OnCommitted()
+    {
+        Checkpointer.OnJournalWritten();
+        WriteOnce.Reconsider();
+    }
+
     private void OnDataReady()
     {
-        Journal.SchedulePump();
+        Journal.OnDataWritten();
         Checkpointer.Advance();
     }
 

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Storage.Cluster;
 
 namespace Storage.ObjectStore.Transactions;
@@ -38,12 +39,19 @@ internal sealed class TransactionCheck(IStoreView view)
     public void Validate(Transaction transaction)
     {
         ReadOnlySpan<TransactionStep> steps = transaction.Steps;
-        bool needsExistence = false;
-        foreach (ref readonly TransactionStep step in steps)
+
+        // Whether objects exist matters only up to the last step that has a source.
+        int lastCopy = steps.Length - 1;
+        while (
+            lastCopy >= 0
+            && steps[lastCopy].Code is not (TransactionCode.Clone or TransactionCode.CloneRange or TransactionCode.Move)
+        )
         {
-            needsExistence |= step.Code is TransactionCode.Clone or TransactionCode.CloneRange or TransactionCode.Move;
+            lastCopy--;
         }
 
+        // As a rule the only source is in the store, and no step takes anything away.
+        lastCopy = lastCopy >= 0 && HaveStoredSources(steps[..(lastCopy + 1)]) ? -1 : lastCopy;
         _collections.Clear();
         _objects.Clear();
         CollectionId known = default;
@@ -74,7 +82,7 @@ internal sealed class TransactionCheck(IStoreView view)
 
             if (step.Code == TransactionCode.SplitCollection)
             {
-                CheckSplit(i, in step, needsExistence);
+                CheckSplit(i, in step, needsExistence: i < lastCopy);
                 continue;
             }
 
@@ -85,11 +93,34 @@ internal sealed class TransactionCheck(IStoreView view)
             }
 
             CheckStep(i, in step);
-            if (needsExistence)
+            if (i <= lastCopy)
             {
                 FollowExistence(i, in step);
             }
         }
+    }
+
+    private bool HaveStoredSources(ReadOnlySpan<TransactionStep> steps)
+    {
+        foreach (ref readonly TransactionStep step in steps)
+        {
+            if (
+                step.Code
+                    is TransactionCode.Remove
+                        or TransactionCode.Move
+                        or TransactionCode.RemoveCollection
+                        or TransactionCode.SplitCollection
+                || (
+                    step.Code is TransactionCode.Clone or TransactionCode.CloneRange
+                    && (step.Object is null || !Exists(step.Collection, step.Object, effects: 0))
+                )
+            )
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     private static void CheckStep(int index, in TransactionStep step)
@@ -245,7 +276,7 @@ internal sealed class TransactionCheck(IStoreView view)
     {
         for (int i = effects - 1; i >= 0; i--)
         {
-            Effect effect = _objects[i];
+            ref readonly Effect effect = ref CollectionsMarshal.AsSpan(_objects)[i];
             if (effect.Destination is { } destination)
             {
                 if (effect.Moves(id))

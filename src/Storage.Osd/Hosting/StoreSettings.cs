@@ -3,7 +3,7 @@ using Storage.ObjectStore;
 
 namespace Storage.Osd;
 
-/// <summary>Tells the store what the cluster map says of memory, the read cache and compression.</summary>
+/// <summary>Tells the store what the cluster map says of memory, the read cache, wear and compression.</summary>
 internal sealed class StoreSettings(OsdState state)
 {
     private readonly Dictionary<long, CompressionSettings> _compressions = []; // as the store was told
@@ -20,6 +20,11 @@ internal sealed class StoreSettings(OsdState state)
         if (state.Store is IReadCachingStore caching)
         {
             caching.LimitReadCache(state.Options.ReadCacheLimitBytes);
+        }
+
+        if (state.Store is IWriteOnceStore sparing)
+        {
+            sparing.MayWriteOnce = state.Options.WritesOnce && state.Map!.Level >= FormatLevel.SideWrites;
         }
 
         if (state.Store is ICompressingStore compressing)

@@ -12,7 +12,7 @@ internal readonly record struct Burial(ulong Number, int Chunks, ulong Omap);
 /// <param name="changed">Called when an object or a collection gets its first change.</param>
 internal sealed class DirtyState(Action changed)
 {
-    private readonly HashSet<DiskCollection> _collections = [];
+    private readonly List<DiskCollection> _collections = [];
     private readonly List<(ulong Log, long First)> _trimmedSegments = []; // the database has them, nobody needs them
     private List<Onode> _objects = [];
     private List<Burial> _burials = [];
@@ -61,8 +61,10 @@ internal sealed class DirtyState(Action changed)
 
     public void Mark(DiskCollection collection)
     {
-        if (_collections.Add(collection))
+        if (collection.DirtyGeneration != Generation)
         {
+            collection.DirtyGeneration = Generation;
+            _collections.Add(collection);
             changed();
         }
     }

@@ -61,8 +61,15 @@ internal sealed class Defragmenter(
         : speed.IsSlow ? LeastGainOnHardDisk
         : LeastGainOnFlash;
 
-    /// <summary>Write-back has put blocks of a chunk into new space.</summary>
-    public void OnScattered(Chunk chunk) => Note(chunk, loop.Now);
+    /// <summary>Write-back has put blocks of a chunk into new space. On flash, order is worth its wear only for
+    /// chunks that are read at length.</summary>
+    public void OnScattered(Chunk chunk)
+    {
+        if (IsEager || !speed.IsFlash)
+        {
+            Note(chunk, loop.Now);
+        }
+    }
 
     /// <summary>A chunk is read. It may have been scattered before the store was opened.</summary>
     public void OnRead(Chunk chunk)

@@ -29,6 +29,8 @@ internal sealed class Journal
     private readonly BufferPool _pool;
     private readonly MemoryBudget _memory;
     private readonly StoreHealth _health;
+    private readonly GatheredWrites _sideWrites;
+    private readonly DiskSpeed _speed;
     private readonly Action _full;
     private readonly Action _written;
     private readonly Queue<JournalBatch> _queue = new();
@@ -41,6 +43,7 @@ internal sealed class Journal
     private readonly Spares<JournalBatch> _spares = new(KeptBatches);
     private JournalBatch _open;
     private JournalBatch? _writing;
+    private TimeSpan _writingSince;
     private bool _pumpScheduled;
     private ulong _epoch;
     private ulong _epochStart = 1;
@@ -57,6 +60,8 @@ internal sealed class Journal
     /// <param name="pool">Memory for batches.</param>
     /// <param name="memory">How much may be in the ring.</param>
     /// <param name="health">Ends it all.</param>
+    /// <param name="sideWrites">Those of the open batch, which start when it is closed.</param>
+    /// <param name="speed">Learns how long commits take, if the ring lies on the data device.</param>
     /// <param name="full">Called when a batch finds no room before the next checkpoint.</param>
     /// <param name="written">Called after each write to the ring, once its transactions were acknowledged.</param>
     public Journal(
@@ -66,12 +71,15 @@ internal sealed class Journal
         BufferPool pool,
         MemoryBudget memory,
         StoreHealth health,
+        GatheredWrites sideWrites,
+        DiskSpeed speed,
         Action full,
         Action written
     )
     {
         (_loop, _device, _super, _pool) = (loop, device, super, pool);
         (_memory, _health, _full, _written) = (memory, health, full, written);
+        (_sideWrites, _speed) = (sideWrites, speed);
         _completion = new JournalCompletion(this);
         _pump = _ => Pump();
         _open = new JournalBatch(_pool.Rent(StagingBytes));
@@ -80,7 +88,7 @@ internal sealed class Journal
     /// <summary>Bytes of the ring from which a mount would start to read to its end.</summary>
     public long BytesInUse => _head - _tail;
 
-    /// <summary>Bytes written to the ring since the last checkpoint began.</summary>
+    /// <summary>Bytes written to the ring, and beside it, since the last checkpoint began.</summary>
     public long BytesSinceCheckpoint { get; private set; }
 
     /// <summary>The number of the newest transaction that is durable.</summary>
@@ -133,6 +141,13 @@ internal sealed class Journal
         }
     }
 
+    /// <summary>The large writes of a batch have ended, or its side writes.</summary>
+    public void OnDataWritten()
+    {
+        CommitIfWhole();
+        SchedulePump();
+    }
+
     /// <summary>Counts from here to the next checkpoint.</summary>
     public void BeginCheckpoint() => BytesSinceCheckpoint = 0;
 
@@ -157,7 +172,7 @@ internal sealed class Journal
         };
     }
 
-    /// <summary>True while a transaction up to one has a place in the ring but is not durable there, or has large
+    /// <summary>True while a transaction up to one has a place in the ring but is not durable there, or has other
     /// writes under way. One that finds no place becomes durable by the checkpoint.</summary>
     public bool IsAwaited(ulong lastTransaction)
     {
@@ -168,7 +183,7 @@ internal sealed class Journal
                 break;
             }
 
-            if (batch.Position >= 0 || batch.PendingData > 0)
+            if (batch.Position >= 0 || batch.PendingData > 0 || batch.PendingSideWrites > 0)
             {
                 return true;
             }
@@ -242,6 +257,7 @@ internal sealed class Journal
 
         _queue.Clear();
         _waiting.Clear();
+        _sideWrites.Forget();
         _open.Release();
     }
 
@@ -249,7 +265,7 @@ internal sealed class Journal
     /// not.</summary>
     private void Reserve(int bytes)
     {
-        if (_open.Length + bytes <= _open.Capacity)
+        if (_open.Length + bytes <= _open.Capacity && _open.SideBytes < StagingBytes)
         {
             return;
         }
@@ -269,6 +285,7 @@ internal sealed class Journal
     // Small writes stay in the memory of their batch until the next checkpoint.
     private void CloseOpenBatch()
     {
+        _sideWrites.Start();
         JournalBatch batch = _open;
         _open = batch.TryFollow(LeastStaging, out PageBuffer? behind, out int start)
             ? NewBatch(behind, start)
@@ -346,12 +363,12 @@ internal sealed class Journal
         }
 
         JournalBatch batch = _queue.Peek();
-        if (batch.PendingData > 0 || !Place(batch))
+        if (batch.IsInRing || batch.PendingData > 0 || !Place(batch))
         {
             return;
         }
 
-        _writing = batch;
+        (_writing, _writingSince) = (batch, _loop.Now);
         Span<byte> bytes = batch.Span;
         bytes[batch.Length..batch.PaddedLength].Clear();
         JournalFormat.WriteHeader(bytes[..batch.Length], batch, _epoch, _super.Store);
@@ -379,13 +396,30 @@ internal sealed class Journal
             return;
         }
 
-        if (_health.Failure is not null)
+        Invariant.Holds(ReferenceEquals(_queue.Peek(), batch));
+        batch.IsInRing = true;
+        CommitIfWhole();
+    }
+
+    private void CommitIfWhole()
+    {
+        if (
+            !_health.IsRunning
+            || !_queue.TryPeek(out JournalBatch? batch)
+            || !batch.IsInRing
+            || batch.PendingSideWrites > 0
+        )
         {
             return;
         }
 
-        Invariant.Holds(ReferenceEquals(_queue.Dequeue(), batch));
-        BytesSinceCheckpoint += batch.PaddedLength;
+        if (_super.JournalId is null)
+        {
+            _speed.OnCommitted(_loop.Now - _writingSince);
+        }
+
+        _queue.Dequeue();
+        BytesSinceCheckpoint += batch.PaddedLength + batch.SideBytes;
         Acknowledge(batch);
         Pump();
         _written();

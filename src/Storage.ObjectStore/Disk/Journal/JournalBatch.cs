@@ -48,13 +48,13 @@ internal sealed class JournalBatch
     /// collector, and a new batch behind each would be work for it.</summary>
     public void Begin(PageBuffer buffer, int start)
     {
-        Invariant.Holds(References == 0 && PendingData == 0);
+        Invariant.Holds(References == 0 && PendingData == 0 && PendingSideWrites == 0);
         (_buffer, _start) = (buffer, start);
         Length = JournalFormat.HeaderSize;
-        Transactions = 0;
+        Transactions = SideBytes = 0;
         Sequence = FirstTransaction = LastTransaction = 0;
         Position = -1;
-        Durable = false;
+        Durable = IsInRing = false;
         Damage = null;
         References = 1;
     }
@@ -77,6 +77,16 @@ internal sealed class JournalBatch
     /// before.</summary>
     public int PendingData { get; private set; }
 
+    /// <summary>Small writes of its transactions that go to their own units while it goes to the ring. It is durable
+    /// when both have ended.</summary>
+    public int PendingSideWrites { get; private set; }
+
+    /// <summary>Bytes of its side writes that were applied.</summary>
+    public int SideBytes { get; set; }
+
+    /// <summary>Its own write has ended.</summary>
+    public bool IsInRing { get; set; }
+
     /// <summary>Everything in it would survive a crash.</summary>
     public bool Durable { get; set; }
 
@@ -87,12 +97,12 @@ internal sealed class JournalBatch
 
     public int PaddedLength => (Length + StoreLimits.BlockSize - 1) & ~(StoreLimits.BlockSize - 1);
 
-    /// <summary>A large write of its transactions begins.</summary>
-    public void BeginData() => PendingData++;
+    /// <summary>A large write or a side write of its transactions begins.</summary>
+    public void BeginData(bool isSideWrite) => _ = isSideWrite ? ++PendingSideWrites : ++PendingData;
 
-    /// <summary>A large write has ended.</summary>
-    /// <returns>True if it was the last one.</returns>
-    public bool EndData() => --PendingData == 0;
+    /// <summary>Such a write has ended.</summary>
+    /// <returns>True if it was the last one of its kind.</returns>
+    public bool EndData(bool isSideWrite) => (isSideWrite ? --PendingSideWrites : --PendingData) == 0;
 
     public void Retain() => References++;
 

@@ -7,7 +7,13 @@ namespace Storage.ObjectStore.Disk;
 /// Reads the ring once, at a mount, from the last checkpoint's tail on. Batches are written one after the other, so a
 /// crash can tear only the last one. A damaged batch that another one follows had been confirmed.
 /// </summary>
-internal sealed class JournalReader(RingWindow ring, Superblock super, BufferPool pool, StoreState state)
+internal sealed class JournalReader(
+    RingWindow ring,
+    Superblock super,
+    BufferPool pool,
+    StoreState state,
+    SideWriteCheck sideWrites
+)
 {
     private const int BlockSize = StoreLimits.BlockSize;
     private const long SearchedBytes = BufferPool.LargestBuffer + RingWindow.Bytes;
@@ -41,7 +47,11 @@ internal sealed class JournalReader(RingWindow ring, Superblock super, BufferPoo
             return damage with { RottenAt = mount, CutAt = mount };
         }
 
-        if (batches is [.., { Damage.MayBeTorn: true } last] && last.LastTransaction > state.LastTransaction)
+        if (
+            batches is [.., var last]
+            && last.LastTransaction > state.LastTransaction
+            && (last.Damage is { MayBeTorn: true } || !await sideWrites.AreWholeAsync(last))
+        )
         {
             // If it is torn, applying it would replace sound blocks by damaged ones.
             batches.RemoveAt(batches.Count - 1);

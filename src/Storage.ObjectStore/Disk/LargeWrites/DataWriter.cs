@@ -3,12 +3,12 @@ using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
 
-/// <summary>Brings large writes to the units they were given, before the batch that tells of them is written. Loop
-/// only.</summary>
+/// <summary>Brings writes to the units they were given: large ones before the batch that tells of them is written, and
+/// side writes beside it. Loop only.</summary>
 /// <param name="device">Where to.</param>
 /// <param name="super">Says where a unit is.</param>
 /// <param name="health">Learns of writes that fail.</param>
-/// <param name="ready">Called when a batch has no large write under way any more.</param>
+/// <param name="ready">Called when a batch has no more of one of these kinds under way.</param>
 internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHealth health, Action ready)
 {
     private const int BlockSize = StoreLimits.BlockSize;
@@ -46,7 +46,7 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
             if (run.Blob is null)
             {
                 int bytes = (int)run.Count * BlockSize;
-                Write(batch, run.Start, run.Count, data.Slice(at, bytes));
+                Write(batch, run.Start, data.Slice(at, bytes), isSideWrite: false);
                 at += bytes;
                 continue;
             }
@@ -66,17 +66,18 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
                 r++;
             }
 
-            Write(batch, run.Start, count, packed!.Slice(run.PackedAt, (int)count * BlockSize));
+            Write(batch, run.Start, packed!.Slice(run.PackedAt, (int)count * BlockSize), isSideWrite: false);
         }
     }
 
-    private void Write(JournalBatch batch, long start, uint count, BufferSegment data)
+    /// <summary>Starts the write of whole blocks to the units from one on.</summary>
+    public void Write(JournalBatch batch, long start, BufferSegment data, bool isSideWrite)
     {
         DirectCompletion io = _pool.TryPop(out DirectCompletion? pooled) ? pooled : new DirectCompletion(this);
         data.Buffer!.Retain();
-        io.Start(batch, start, count, data);
+        io.Start(batch, start, data, isSideWrite);
         _inFlight.Add(io);
-        batch.BeginData();
+        batch.BeginData(isSideWrite);
         device.Write(super.UnitOffset(start), data, durable: true, io);
     }
 
@@ -97,7 +98,7 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
             health.Fail(DeviceResult.Failure("data write", io.Count * BlockSize, result));
         }
 
-        if (good && batch.EndData())
+        if (good && batch.EndData(io.IsSideWrite))
         {
             ready();
         }
@@ -109,15 +110,17 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
 
         public long First { get; private set; }
 
-        public uint Count { get; private set; }
+        public uint Count => (uint)Data.Length / BlockSize;
+
+        public bool IsSideWrite { get; private set; }
 
         public BufferSegment Data { get; private set; }
 
-        public void Start(JournalBatch batch, long first, uint count, BufferSegment data)
+        public void Start(JournalBatch batch, long first, BufferSegment data, bool isSideWrite)
         {
             Batch = batch;
             First = first;
-            Count = count;
+            IsSideWrite = isSideWrite;
             Data = data;
         }
 

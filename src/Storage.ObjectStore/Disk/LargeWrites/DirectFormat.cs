@@ -11,6 +11,9 @@ internal static class DirectFormat
     public const int HasRoom = 1 << 29;
     public const int HasWideUnits = 1 << 28;
 
+    // From format level 6 on: the data was not durable yet when this record was written.
+    public const int IsSideWrite = 1 << 27;
+
     /// <summary>True if 32 bits cannot name every unit.</summary>
     public static bool IsWide(ReadOnlySpan<DirectRun> runs)
     {

@@ -7,13 +7,15 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="RunCount">Its runs.</param>
 /// <param name="ChecksumStart">The checksum of its first block that is not compressed.</param>
 /// <param name="Job">Its compression, which begins once the transaction is applied; null if it stays plain.</param>
+/// <param name="IsSideWrite">See <see cref="JournalBatch.PendingSideWrites"/>.</param>
 internal readonly record struct DirectWrite(
     long FirstBlock,
     int Blocks,
     int RunStart,
     int RunCount,
     int ChecksumStart,
-    PackJob? Job = null
+    PackJob? Job,
+    bool IsSideWrite
 );
 
 /// <summary>Units one behind the other: as many blocks, or one blob.</summary>

@@ -113,7 +113,7 @@ internal sealed class PackQueue
         data.Buffer!.Retain();
         job.Prepare(record.Batch, data, runs, checksums, _pool.Rent(data.Length));
         _jobs.Add(job);
-        record.Batch.BeginData();
+        record.Batch.BeginData(isSideWrite: false);
         if (_inline is not null)
         {
             _loop.Post(_packInline, job);
@@ -189,6 +189,6 @@ internal sealed class PackQueue
         }
 
         job.Release();
-        batch.EndData(); // its writes are counted by now
+        batch.EndData(isSideWrite: false); // its writes are counted by now
     }
 }

@@ -1,10 +1,10 @@
 namespace Storage.ObjectStore.Disk;
 
 /// <summary>Which data is not on the disk yet although block maps refer to it. Loop only.</summary>
-internal sealed class UnitsInFlight(DataWriter writer, PackQueue packing)
+internal sealed class UnitsInFlight(DataWriter writer, PackQueue packing, GatheredWrites sideWrites)
 {
     /// <summary>True if there is any.</summary>
-    public bool Any => writer.Count + packing.Count > 0;
+    public bool Any => writer.Count + packing.Count > 0 || !sideWrites.IsEmpty;
 
     public bool Contains(long unit) => !Find(unit).IsEmpty;
 
@@ -31,5 +31,7 @@ internal sealed class UnitsInFlight(DataWriter writer, PackQueue packing)
         };
 
     private ReadOnlySpan<byte> Find(long unit) =>
-        writer.Find(unit) is { IsEmpty: false } written ? written : packing.Find(unit);
+        writer.Find(unit) is { IsEmpty: false } written ? written
+        : sideWrites.Find(unit) is { IsEmpty: false } gathered ? gathered
+        : packing.Find(unit);
 }

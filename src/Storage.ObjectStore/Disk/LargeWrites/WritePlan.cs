@@ -30,6 +30,22 @@ internal sealed class WritePlan
     public ReadOnlySpan<uint> ChecksumsFrom(in DirectWrite write) =>
         CollectionsMarshal.AsSpan(_checksums)[write.ChecksumStart..];
 
+    /// <summary>Adds the blocks of the side writes to a list.</summary>
+    public void ListSideBlocks(List<(long Unit, uint Checksum)> blocks)
+    {
+        foreach (DirectWrite write in _writes.Where(write => write.IsSideWrite))
+        {
+            int next = write.ChecksumStart;
+            foreach (DirectRun run in RunsOf(in write))
+            {
+                for (long unit = run.Start; unit < run.Start + run.Count; unit++)
+                {
+                    blocks.Add((unit, _checksums[next++]));
+                }
+            }
+        }
+    }
+
     public void Clear()
     {
         _writes.Clear();
@@ -48,9 +64,12 @@ internal sealed class WritePlan
     /// <param name="firstBlock">First block of the object.</param>
     /// <param name="blocks">Blocks; 0 if it has no such part.</param>
     /// <param name="job">Its compression; null if it stays plain.</param>
-    public void EndWrite(long firstBlock, int blocks, PackJob? job = null)
+    /// <param name="isSideWrite">See <see cref="JournalBatch.PendingSideWrites"/>.</param>
+    public void EndWrite(long firstBlock, int blocks, PackJob? job = null, bool isSideWrite = false)
     {
-        _writes.Add(new DirectWrite(firstBlock, blocks, _runStart, _runs.Count - _runStart, _checksumStart, job));
+        _writes.Add(
+            new DirectWrite(firstBlock, blocks, _runStart, _runs.Count - _runStart, _checksumStart, job, isSideWrite)
+        );
         (_runStart, _checksumStart) = (_runs.Count, _checksums.Count);
     }
 }

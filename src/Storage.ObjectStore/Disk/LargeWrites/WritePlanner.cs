@@ -7,13 +7,15 @@ namespace Storage.ObjectStore.Disk;
 
 /// <summary>
 /// Prepares a transaction for the journal: its large writes get space of their own and go there, its small ones ride in
-/// the journal unless they ask to be placed at once. Holds one transaction at a time. Loop only.
+/// the journal unless they ask to be placed at once, or become side writes. Holds one transaction at a time. Loop only.
 /// </summary>
 /// <param name="objects">Tells where objects end.</param>
 /// <param name="space">Gives units to large writes.</param>
 /// <param name="compressions">Says which of them are compressed.</param>
 /// <param name="packing">Compresses those.</param>
 /// <param name="writer">Writes the others.</param>
+/// <param name="once">Says when small writes are side writes.</param>
+/// <param name="sideWrites">Takes those.</param>
 /// <param name="pool">Memory for data that does not lie as the disk wants it.</param>
 /// <param name="leastBytes">Of whole blocks, that make a write a large one.</param>
 internal sealed class WritePlanner(
@@ -22,14 +24,16 @@ internal sealed class WritePlanner(
     PoolCompressions compressions,
     PackQueue packing,
     DataWriter writer,
+    WriteOncePolicy once,
+    GatheredWrites sideWrites,
     BufferPool pool,
     int leastBytes
 )
 {
     private const int BlockSize = StoreLimits.BlockSize;
-    private const int GatheredBytes = 1 << 20;
+    private const int LargestRecord = BufferPool.LargestBuffer - BlockSize;
     private readonly WireWriter _steps = new(4096);
-    private readonly List<DirectRun> _gathered = [];
+    private readonly GatheredWrites _placedAtOnce = new(writer, pool, areSideWrites: false);
     private readonly byte[] _lastBlock = new byte[BlockSize];
 
     /// <summary>Where the transaction's large writes go.</summary>
@@ -48,38 +52,23 @@ internal sealed class WritePlanner(
         Plan.Clear();
         long inline = 0;
         ReadOnlySpan<TransactionStep> steps = transaction.Steps;
-        for (int i = 0; i < steps.Length; i++)
-        {
-            if (steps[i].Code == TransactionCode.Write)
-            {
-                int blocks = DirectRange(steps, i, out long first);
-                inline += steps[i].Length - (blocks == 0 ? 0 : DirectData(in steps[i], first, blocks).Length);
-            }
-        }
-
-        if (inline > StoreLimits.LargestInlineData)
-        {
-            throw new ArgumentException(
-                $"a transaction with {inline} bytes in small writes; the limit is {StoreLimits.LargestInlineData}"
-            );
-        }
-
+        bool writesOnce = transaction.DataLength < leastBytes && once.Applies;
         _steps.WriteInt32(steps.Length);
         for (int i = 0; i < steps.Length; i++)
         {
-            Transaction.EncodeStep(_steps, in steps[i]);
+            StepFormat.Encode(_steps, in steps[i]);
             if (steps[i].Code == TransactionCode.Write)
             {
-                PlanWrite(in steps[i], DirectRange(steps, i, out long first), first);
+                bool isSideWrite = writesOnce && !steps[i].IsPlacedAtOnce;
+                int blocks = DirectRange(steps, i, isSideWrite ? BlockSize : leastBytes, out long first);
+                inline += steps[i].Length - PlanWrite(in steps[i], blocks, first, isSideWrite);
             }
         }
 
-        if (_steps.Length + inline > BufferPool.LargestBuffer - BlockSize)
+        if (inline > StoreLimits.LargestInlineData || _steps.Length + inline > LargestRecord)
         {
             GiveBackRuns();
-            throw new ArgumentException(
-                $"a transaction of {_steps.Length + inline} bytes; the limit is {BufferPool.LargestBuffer - BlockSize}"
-            );
+            throw TooLarge(inline);
         }
 
         return (int)inline;
@@ -116,7 +105,6 @@ internal sealed class WritePlanner(
     public void StartWrites(Transaction transaction, in JournalRecord record)
     {
         int write = 0;
-        BufferSegment gathered = default;
         foreach (ref readonly TransactionStep step in transaction.Steps)
         {
             if (step.Code != TransactionCode.Write)
@@ -134,7 +122,7 @@ internal sealed class WritePlanner(
             int bytes = direct.Blocks * BlockSize;
             if (bytes < leastBytes && direct.Job is null)
             {
-                Gather(record.Batch, ref gathered, data.Span, in direct);
+                (direct.IsSideWrite ? sideWrites : _placedAtOnce).Add(record.Batch, data.Span, Plan.RunsOf(in direct));
                 continue;
             }
 
@@ -164,7 +152,7 @@ internal sealed class WritePlanner(
             aligned?.Release();
         }
 
-        WriteGathered(record.Batch, ref gathered);
+        _placedAtOnce.Start();
     }
 
     /// <summary>The bytes of a write that go to new space. They end within their last block if the object ends
@@ -181,45 +169,8 @@ internal sealed class WritePlanner(
         blocks[data.Length..].Clear();
     }
 
-    // Small writes of one transaction mostly get units that follow each other. They go out together, because a hard
-    // disk would take a rotation for each durable write.
-    private void Gather(JournalBatch batch, ref BufferSegment gathered, ReadOnlySpan<byte> data, in DirectWrite direct)
-    {
-        int bytes = direct.Blocks * BlockSize;
-        if (gathered.Length + bytes > GatheredBytes)
-        {
-            WriteGathered(batch, ref gathered);
-        }
-
-        PageBuffer buffer = gathered.Buffer ?? pool.Rent(Math.Max(bytes, GatheredBytes));
-        CopyPadded(data, buffer.Span.Slice(gathered.Length, bytes));
-        gathered = buffer.Slice(0, gathered.Length + bytes);
-        foreach (DirectRun run in Plan.RunsOf(in direct))
-        {
-            if (_gathered is [.., var last] && last.Start + last.Count == run.Start)
-            {
-                _gathered[^1] = last with { Count = last.Count + run.Count };
-            }
-            else
-            {
-                _gathered.Add(run);
-            }
-        }
-    }
-
-    private void WriteGathered(JournalBatch batch, ref BufferSegment gathered)
-    {
-        if (gathered.Buffer is { } buffer)
-        {
-            writer.Write(batch, CollectionsMarshal.AsSpan(_gathered), gathered, null);
-            buffer.Release();
-            _gathered.Clear();
-            gathered = default;
-        }
-    }
-
     /// <summary>Blocks of a write that go to new space; 0 if they ride in the journal.</summary>
-    private int DirectRange(ReadOnlySpan<TransactionStep> steps, int index, out long first)
+    private int DirectRange(ReadOnlySpan<TransactionStep> steps, int index, int least, out long first)
     {
         ref readonly TransactionStep step = ref steps[index];
         long end = step.Offset + step.Length;
@@ -227,7 +178,7 @@ internal sealed class WritePlanner(
         long blocks = (end / BlockSize) - first;
         if (!step.IsPlacedAtOnce)
         {
-            return blocks * BlockSize >= leastBytes ? (int)blocks : 0;
+            return blocks * BlockSize >= least ? (int)blocks : 0;
         }
 
         // Behind an object's end its last block holds zeroes, so the write knows all of that block.
@@ -258,40 +209,52 @@ internal sealed class WritePlanner(
         return (objects.Find(write.Collection, write.Object!)?.Size ?? 0) <= end;
     }
 
-    private void PlanWrite(in TransactionStep step, int blocks, long first)
+    // Returns the bytes that go to new space.
+    private int PlanWrite(in TransactionStep step, int blocks, long first, bool isSideWrite)
     {
-        PackJob? job = null;
         if (blocks == 0)
         {
             _steps.WriteInt32(0);
+            Plan.EndWrite(first, 0);
+            return 0;
+        }
+
+        BufferSegment data = DirectData(in step, first, blocks);
+        PlaceRaw(data, blocks, isSideWrite);
+        long pool = step.Collection.Group.Pool;
+        PackJob? job = null;
+        if (
+            !isSideWrite
+            && PackJob.HasParts(first, blocks)
+            && compressions.TryGet(pool, out CompressionSettings settings)
+        )
+        {
+            job = packing.Plan(_steps, settings, pool, first, Plan.NewRuns, Plan.NewChecksums);
         }
         else
         {
-            PlaceRaw(DirectData(in step, first, blocks), blocks);
-            long pool = step.Collection.Group.Pool;
-            if (PackJob.HasParts(first, blocks) && compressions.TryGet(pool, out CompressionSettings settings))
-            {
-                job = packing.Plan(_steps, settings, pool, first, Plan.NewRuns, Plan.NewChecksums);
-            }
-            else
-            {
-                bool isWide = DirectFormat.IsWide(Plan.NewRuns);
-                _steps.WriteInt32(blocks | (isWide ? DirectFormat.HasWideUnits : 0));
-                DirectFormat.WriteRuns(_steps, first, Plan.NewRuns, Plan.NewChecksums, mayBeBlobs: false, isWide);
-            }
+            bool isWide = DirectFormat.IsWide(Plan.NewRuns);
+            _steps.WriteInt32(
+                blocks | (isWide ? DirectFormat.HasWideUnits : 0) | (isSideWrite ? DirectFormat.IsSideWrite : 0)
+            );
+            DirectFormat.WriteRuns(_steps, first, Plan.NewRuns, Plan.NewChecksums, mayBeBlobs: false, isWide);
         }
 
-        Plan.EndWrite(first, blocks, job);
+        once.Count(isSideWrite ? blocks : 0);
+        Plan.EndWrite(first, blocks, job, isSideWrite);
+        return data.Length;
     }
 
     /// <summary>Gives blocks their space and checksums, as they are. Checksums that came with the data are not computed
     /// again.</summary>
-    private void PlaceRaw(BufferSegment data, int blocks)
+    private void PlaceRaw(BufferSegment data, int blocks, bool isSideWrite)
     {
         int left = blocks;
         while (left > 0)
         {
-            uint got = space.Allocate((uint)left, out long start);
+            uint got = isSideWrite
+                ? space.AllocateRoomy((uint)left, out long start)
+                : space.Allocate((uint)left, out start);
             if (got == 0)
             {
                 GiveBackRuns();
@@ -315,6 +278,13 @@ internal sealed class WritePlanner(
             Plan.AddChecksum(Crc32C.Compute(_lastBlock));
         }
     }
+
+    private ArgumentException TooLarge(long inline) =>
+        new(
+            inline > StoreLimits.LargestInlineData
+                ? $"a transaction with {inline} bytes in small writes; the limit is {StoreLimits.LargestInlineData}"
+                : $"a transaction of {_steps.Length + inline} bytes; the limit is {LargestRecord}"
+        );
 
     private void GiveBackRuns()
     {

@@ -45,12 +45,15 @@ internal sealed class BlockMaps(
     {
         Chunk chunk = objects.GetChunk(onode, (int)(block / Chunk.Blocks), create: true)!;
         int index = (int)(block % Chunk.Blocks);
-        writeBack.CountChange();
+        writeBack.CountChanges(1);
         references.Retain(in piece);
         if (piece.Length == BlockSize)
         {
             OverlayBlock whole = overlays.Rent();
-            whole.Home = TakeHome(chunk, index);
+
+            // The old unit may be that of a side write of this very batch. If write-back wrote over that, a mount would
+            // take the batch for torn.
+            whole.Home = piece.Batch?.SideBytes > 0 ? 0 : TakeHome(chunk, index);
             DropBlock(chunk, index);
             whole.Add(in piece);
             overlays.Install(chunk, index, whole);

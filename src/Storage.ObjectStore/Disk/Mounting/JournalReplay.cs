@@ -26,13 +26,26 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
                 transactions += batches[next].Transactions;
             }
 
-            fetcher.FetchNow(wait => window.ForEach(batch => Walk(batch, applied, wait)));
-            window.ForEach(batch => Walk(batch, applied, wait: null));
+            fetcher.FetchNow(wait =>
+                window.ForEach(batch =>
+                    Walk(batch, applied, (_, _) => fetcher.FetchSteps(CollectionsMarshal.AsSpan(_steps), wait))
+                )
+            );
+            window.ForEach(batch => Walk(batch, applied, (transaction, dataAt) => Apply(batch, transaction, dataAt)));
         }
     }
 
-    /// <summary>Goes through a batch: with a wait to fetch what it needs, without one to apply it.</summary>
-    private void Walk(JournalBatch batch, ulong applied, FetchWait? wait)
+    /// <summary>The blocks of a batch's side writes. Nothing is applied.</summary>
+    /// <exception cref="MalformedDataException">It is not what a store writes.</exception>
+    public List<(long Unit, uint Checksum)> ListSideBlocks(JournalBatch batch)
+    {
+        List<(long, uint)> blocks = [];
+        Walk(batch, applied: 0, (_, _) => _plan.ListSideBlocks(blocks));
+        return blocks;
+    }
+
+    /// <summary>Decodes each transaction of a batch after one, and tells its number and where its data lies.</summary>
+    private void Walk(JournalBatch batch, ulong applied, Action<ulong, int> visit)
     {
         int at = JournalFormat.HeaderSize;
         for (int i = 0; i < batch.Transactions; i++)
@@ -53,15 +66,7 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
             if (batch.FirstTransaction + (ulong)i > applied)
             {
                 Decode(rest.Slice(Journal.TransactionHeader, metaLength));
-                if (wait is null)
-                {
-                    Apply(batch, dataAt);
-                    journal.OnReplayed(batch.FirstTransaction + (ulong)i);
-                }
-                else
-                {
-                    fetcher.FetchSteps(CollectionsMarshal.AsSpan(_steps), wait);
-                }
+                visit(batch.FirstTransaction + (ulong)i, dataAt);
             }
 
             at = dataAt + dataLength;
@@ -76,7 +81,8 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
         int count = reader.ReadCount(13);
         for (int i = 0; i < count; i++)
         {
-            TransactionStep step = Transaction.DecodeStep(ref reader);
+            TransactionStep step = default;
+            StepFormat.Decode(ref reader, ref step, keeper: null);
             _steps.Add(step);
             if (step.Code == TransactionCode.Write)
             {
@@ -87,7 +93,7 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
         reader.ExpectEnd();
     }
 
-    private void Apply(JournalBatch batch, int dataAt)
+    private void Apply(JournalBatch batch, ulong transaction, int dataAt)
     {
         foreach (ref readonly DirectRun run in _plan.Runs)
         {
@@ -98,6 +104,7 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
 
         var cursor = new ApplyCursor(batch, dataAt, _plan);
         steps.Run(CollectionsMarshal.AsSpan(_steps), ref cursor);
+        journal.OnReplayed(transaction);
     }
 
     private void ReadDirect(ref WireReader reader)
@@ -106,7 +113,10 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
         bool packed = (blocks & DirectFormat.HasBlobs) != 0;
         bool hasRoom = (blocks & DirectFormat.HasRoom) != 0;
         bool isWide = (blocks & DirectFormat.HasWideUnits) != 0;
-        blocks &= ~(DirectFormat.HasBlobs | DirectFormat.HasRoom | DirectFormat.HasWideUnits);
+        bool isSideWrite = (blocks & DirectFormat.IsSideWrite) != 0;
+        blocks &= ~(
+            DirectFormat.IsSideWrite | DirectFormat.HasBlobs | DirectFormat.HasRoom | DirectFormat.HasWideUnits
+        );
         if (blocks == 0)
         {
             _plan.EndWrite(0, 0);
@@ -114,15 +124,16 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
         else if (hasRoom)
         {
             var room = new WireReader(reader.ReadBytes());
-            ReadRuns(ref room, blocks, packed, isWide);
+            _plan.EndWrite(ReadRuns(ref room, blocks, packed, isWide), blocks);
         }
         else
         {
-            ReadRuns(ref reader, blocks, packed, isWide);
+            _plan.EndWrite(ReadRuns(ref reader, blocks, packed, isWide), blocks, job: null, isSideWrite);
         }
     }
 
-    private void ReadRuns(ref WireReader reader, int blocks, bool packed, bool isWide)
+    // Returns the first block.
+    private long ReadRuns(ref WireReader reader, int blocks, bool packed, bool isWide)
     {
         long first = reader.ReadInt64();
         int runs = reader.ReadCount(8);
@@ -145,6 +156,6 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
             _plan.AddChecksum(reader.ReadUInt32());
         }
 
-        _plan.EndWrite(first, blocks);
+        return first;
     }
 }

@@ -77,7 +77,8 @@ internal sealed class StoreMount(
         numbers.Resume(state.LastNumber);
         List<JournalBatch> batches = found.Begin();
         using var ring = new RingWindow(journalDevice, super, pool);
-        JournalDamage damage = await new JournalReader(ring, super, pool, state).ReadAsync(batches);
+        var sideWrites = new SideWriteCheck(device, super, pool, replay);
+        JournalDamage damage = await new JournalReader(ring, super, pool, state, sideWrites).ReadAsync(batches);
         if (stamps is not null)
         {
             await stamps.AdvanceAsync(state.Epoch + 1);

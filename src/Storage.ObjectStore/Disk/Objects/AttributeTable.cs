@@ -76,7 +76,10 @@ internal struct AttributeTable
         while (low <= high)
         {
             int middle = (low + high) >>> 1;
-            int order = string.CompareOrdinal(_entries![middle].Name, name);
+            string other = _entries![middle].Name;
+
+            // The names that each request asks for have one letter.
+            int order = other.Length == 1 && name.Length == 1 ? other[0] - name[0] : string.CompareOrdinal(other, name);
             if (order == 0)
             {
                 return middle;

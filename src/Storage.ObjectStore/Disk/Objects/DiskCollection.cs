@@ -25,4 +25,7 @@ internal sealed class DiskCollection(CollectionId id)
     /// <summary>Names whose existence may differ from the database; looked up in <see cref="Onodes"/> when
     /// listing.</summary>
     public SortedSet<ObjectId> Unsettled { get; } = [];
+
+    /// <summary>The <see cref="DirtyState.Generation"/> of its last change.</summary>
+    public long DirtyGeneration { get; set; }
 }

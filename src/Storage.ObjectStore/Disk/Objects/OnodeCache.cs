@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Storage.Cluster;
 using Storage.ObjectStore.Metadata;
 using Storage.ObjectStore.Transactions;
@@ -83,13 +84,12 @@ internal sealed class OnodeCache(
     }
 
     /// <summary>The collection if it exists.</summary>
-    public DiskCollection? FindCollection(CollectionId id)
-    {
-        if (_lastCollection is { } last && last.Id == id)
-        {
-            return last.Exists ? last : null;
-        }
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public DiskCollection? FindCollection(CollectionId id) =>
+        _lastCollection is { Exists: true } last && last.Id == id ? last : LookUpCollection(id);
 
+    private DiskCollection? LookUpCollection(CollectionId id)
+    {
         if (_collections.TryGetValue(id, out DiskCollection? found) && found.Exists)
         {
             _lastCollection = found;
@@ -129,6 +129,7 @@ internal sealed class OnodeCache(
     }
 
     /// <summary>The name's entry if it is in the cache.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public Onode? FindCached(DiskCollection collection, ObjectId id)
     {
         Onode? onode = collection.Onodes.Find(id);

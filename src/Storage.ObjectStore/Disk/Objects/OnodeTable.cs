@@ -1,22 +1,23 @@
+using System.Runtime.CompilerServices;
 using Storage.Cluster;
 
 namespace Storage.ObjectStore.Disk;
 
-/// <summary>The cached entries of one collection, by name. It keeps no <see cref="ObjectId"/> alive. Loop
-/// only.</summary>
+/// <summary>The cached entries of one collection, by name. It keeps only the last <see cref="ObjectId"/> alive.
+/// Loop only.</summary>
 internal sealed class OnodeTable
 {
     private readonly ShardedMap<int, Onode> _firstOfHash = new();
-    private Onode? _lastFound; // one request asks for its object about seven times
+    private Onode? _lastFound;
+    private ObjectId? _lastAsked; // one request asks for its object about seven times
 
     /// <summary>The entry of a name; null if it is not cached.</summary>
-    public Onode? Find(ObjectId id)
-    {
-        if (_lastFound is { } last && last.Name.Is(id))
-        {
-            return last;
-        }
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public Onode? Find(ObjectId id) => ReferenceEquals(id, _lastAsked) && _lastFound is { } last ? last : LookUp(id);
 
+    private Onode? LookUp(ObjectId id)
+    {
+        _lastAsked = id;
         _firstOfHash.TryGetValue(id.GetHashCode(), out Onode? onode);
         while (onode is not null && !onode.Name.Is(id))
         {

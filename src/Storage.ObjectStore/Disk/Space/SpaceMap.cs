@@ -51,6 +51,10 @@ internal sealed class SpaceMap
     /// <summary>True while somewhere 64 units in a row are free, from a multiple of 64 on.</summary>
     public bool HasFreeStretches => _summary.BestGrade <= SpaceSummary.LastWithStretches;
 
+    /// <summary>The share of the free units, 0 to 1, that lie in pages which are free as a whole.</summary>
+    public double UnbrokenShare =>
+        (double)_summary.CountOf(SpaceSummary.Empty) * SpacePage.Units / Math.Max(1, Units - Allocated);
+
     /// <summary>Numbers whose lower 32 bits are 0 are never given to data: block maps keep these bits apart, where 0
     /// stands for a hole.</summary>
     public static bool IsReserved(long unit) => (uint)unit == 0;

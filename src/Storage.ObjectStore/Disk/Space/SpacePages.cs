@@ -42,7 +42,10 @@ internal sealed class SpacePages(
 
     /// <summary>True if <see cref="Get"/> would not have to wait for the database.</summary>
     public bool IsAtHand(int index) =>
-        !SpaceSummary.NeedsRecord(summary.Pages[index]) || _pages.ContainsKey(index) || records.Contains(KeyOf(index));
+        _last?.Index == index
+        || !SpaceSummary.NeedsRecord(summary.Pages[index])
+        || _pages.ContainsKey(index)
+        || records.Contains(KeyOf(index));
 
     /// <summary>A page; valid until another one is asked for. Blocks unless it <see cref="IsAtHand"/>.</summary>
     /// <exception cref="MalformedDataException">Its record is damaged.</exception>

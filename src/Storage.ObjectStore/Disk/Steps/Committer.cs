@@ -32,7 +32,11 @@ internal sealed class Committer(
 
         int dataLength = planner.Prepare(transaction);
         JournalRecord record = journal.Add(planner.Steps, dataLength, completion, token);
-        planner.CopyInlineData(transaction, record.Batch.Span[record.DataAt..]);
+        if (dataLength > 0)
+        {
+            planner.CopyInlineData(transaction, record.Batch.Span[record.DataAt..]);
+        }
+
         var cursor = new ApplyCursor(record.Batch, record.DataAt, planner.Plan);
         try
         {
@@ -45,7 +49,11 @@ internal sealed class Committer(
             return;
         }
 
-        planner.StartWrites(transaction, in record);
+        if (dataLength < transaction.DataLength)
+        {
+            planner.StartWrites(transaction, in record);
+        }
+
         journal.SchedulePump();
         limit.Reclaim();
     }

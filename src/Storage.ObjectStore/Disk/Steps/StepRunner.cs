@@ -22,7 +22,6 @@ internal sealed class StepRunner(
     {
         foreach (ref readonly TransactionStep step in steps)
         {
-            (long Units, long Saved) before = ledger.Measure();
             if (step.Object is null)
             {
                 RunOnCollection(in step); // charges each object itself
@@ -30,7 +29,16 @@ internal sealed class StepRunner(
             }
 
             DiskCollection collection = objects.FindCollection(step.Collection)!;
-            RunOnObject(collection, whole.Load(collection, step.Object), in step, ref cursor);
+            Onode onode = whole.Load(collection, step.Object);
+            if (step.Code == TransactionCode.SetAttribute)
+            {
+                whole.Create(onode);
+                whole.SetAttribute(onode, step.Name!, step.Value.Span); // takes no space
+                continue;
+            }
+
+            (long Units, long Saved) before = ledger.Measure();
+            RunOnObject(collection, onode, in step, ref cursor);
             Charge(collection, in step, before);
         }
 
@@ -126,10 +134,6 @@ internal sealed class StepRunner(
                     whole.Move(onode, whole.Load(destination, step.Destination!));
                 }
 
-                break;
-            case TransactionCode.SetAttribute:
-                whole.Create(onode);
-                whole.SetAttribute(onode, step.Name!, step.Value.Span);
                 break;
             case TransactionCode.RemoveAttribute:
                 whole.RemoveAttribute(onode, step.Name!);

@@ -10,8 +10,8 @@ internal struct ChangeRate
     private long _changes;
     private double _last;
 
-    /// <summary>Counts a change.</summary>
-    public void Add() => _changes++;
+    /// <summary>Counts changed blocks.</summary>
+    public void Add(int blocks) => _changes += blocks;
 
     /// <summary>Changes a second in the last whole period.</summary>
     /// <param name="now">The loop's time; asked for after each commit.</param>

@@ -11,6 +11,9 @@ internal sealed class DiskSpeed
     private const double Weight = 0.25; // of a new sample
     private const double MostGrowth = 4; // of a sample over the mean: one stall of the process is no slow disk
     private const int LeastFlushedBlocks = 256; // a flush of fewer costs mostly what an empty flush costs
+    private const int RememberedCommits = 64;
+    private static readonly TimeSpan s_slowCommit = TimeSpan.FromMilliseconds(4); // a turn of the fastest hard disks
+    private int _fastCommits; // up with a fast one, down with a slow one
     private double _writeSeconds;
     private double _flushSeconds;
     private long _unflushedBlocks;
@@ -23,6 +26,13 @@ internal sealed class DiskSpeed
 
     /// <summary>True if the disk behaves like a hard disk.</summary>
     public bool IsSlow => _writeSeconds + _flushSeconds >= SlowSeconds;
+
+    /// <summary>True if the journal lies on this device, and most of its last writes were too fast for a hard
+    /// disk.</summary>
+    public bool CommitsFast => _fastCommits > RememberedCommits / 2;
+
+    /// <summary>True if the disk has shown that seeks are cheap.</summary>
+    public bool IsFlash => IsMeasured ? !IsSlow : CommitsFast;
 
     /// <summary>Reads and writes for clients that the data device was given since the store was opened.</summary>
     public long ClientOperations { get; private set; }
@@ -41,6 +51,10 @@ internal sealed class DiskSpeed
             ? _writeSeconds + ((Math.Min(sample, _writeSeconds * MostGrowth) - _writeSeconds) * Weight)
             : sample;
     }
+
+    /// <summary>A commit on this device took so long.</summary>
+    public void OnCommitted(TimeSpan elapsed) =>
+        _fastCommits = Math.Clamp(_fastCommits + (elapsed < s_slowCommit ? 1 : -1), 0, RememberedCommits);
 
     /// <summary>A flush took so long. A disk with a write cache does the writes' work only then.</summary>
     public void OnFlushed(TimeSpan elapsed)

@@ -121,6 +121,9 @@ internal sealed class WriteBack
     /// <inheritdoc cref="WriteBackPace.IsLoadLight"/>
     public bool IsLoadLight => _pace.IsLoadLight;
 
+    /// <inheritdoc cref="WriteBackPace.IsLoadHeavy"/>
+    public bool IsLoadHeavy => _pace.IsLoadHeavy;
+
     private bool HasMore => _nextChunk < _collecting.Count || _returning.Count > 0;
 
     /// <summary>Chunks that may hold blocks in memory.</summary>
@@ -136,8 +139,8 @@ internal sealed class WriteBack
         }
     }
 
-    /// <summary>A small write changes a block.</summary>
-    public void CountChange() => _pace.CountChange();
+    /// <summary>A small write changes so many blocks.</summary>
+    public void CountChanges(int blocks) => _pace.CountChanges(blocks);
 
     /// <summary>Begins, after this pass of the loop: the caller may be in the middle of applying a
     /// transaction.</summary>

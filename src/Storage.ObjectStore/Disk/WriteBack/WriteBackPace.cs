@@ -42,6 +42,7 @@ internal sealed class WriteBackPace(
     // The same beside large writes. These ask for a checkpoint several times a second, to get back the space that they
     // have freed, and would share the disk with scattered writes all the time.
     private const double LongestSecondsBesideLargeWrites = 0.02;
+    private const double LeastHeavyLoad = 1000; // blocks a second; decides alone until the disk is measured
     private const int ProbeSteps = 2; // in each write-back
     private const double PacedShare = 0.7; // of the next checkpoint's journal, within which all blocks are on their way
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(2);
@@ -76,6 +77,9 @@ internal sealed class WriteBackPace(
         _changeRate.PerSecond(loop.Now)
         <= speed.WritesPerSecond * (hasSeparateJournal ? ShareWithoutJournal : ShareBesideJournal);
 
+    /// <summary>True if blocks change too fast to return to their places.</summary>
+    public bool IsLoadHeavy => !IsLoadLight && _changeRate.PerSecond(loop.Now) >= LeastHeavyLoad;
+
     /// <summary>True if a few blocks return in spite of the load. Only blocks that return measure the disk: without
     /// them, a measurement from a bad moment would stand for ever.</summary>
     public bool IsProbeDue => place == WriteBackPlace.Adaptive && IsPaced && _probesLeft > 0;
@@ -94,8 +98,8 @@ internal sealed class WriteBackPace(
             * Math.Min(1.0, journal.BytesSinceCheckpoint / (memory.CheckpointBytes * PacedShare))
         );
 
-    /// <summary>A small write changes a block.</summary>
-    public void CountChange() => _changeRate.Add();
+    /// <summary>A small write changes so many blocks.</summary>
+    public void CountChanges(int blocks) => _changeRate.Add(blocks);
 
     /// <summary>A write-back begins.</summary>
     /// <param name="paced">Nobody waits for it.</param>

@@ -1,0 +1,53 @@
+namespace Storage.ObjectStore.Disk;
+
+/// <summary>
+/// Decides when small blocks bypass the journal, as side writes: they go to free space at the same time as their batch
+/// goes to the ring. That halves the wear, but it scatters objects, and gives the disk two durable writes for a commit.
+/// So it is done on flash, under a load at which write-back would scatter them too. Loop only.
+/// </summary>
+/// <param name="speed">Tells flash from a hard disk.</param>
+/// <param name="writeBack">Knows the load.</param>
+/// <param name="space">Tells how much of the free space is unbroken.</param>
+/// <param name="figures">Tells whether there is room: a block's old unit stays taken until the next checkpoint.</param>
+/// <param name="atAnyLoad">See <see cref="DiskStoreOptions.WritesOnceAtAnyLoad"/>.</param>
+internal sealed class WriteOncePolicy(
+    DiskSpeed speed,
+    WriteBack writeBack,
+    SpaceMap space,
+    SpaceFigures figures,
+    bool atAnyLoad
+)
+{
+    // Side writes use unbroken space up, and free single units. Large writes must go on finding long runs.
+    private const double LeastUnbrokenShare = 0.25;
+    private bool _pays;
+
+    /// <inheritdoc cref="IWriteOnceStore.MayWriteOnce"/>
+    public bool IsAllowed { get; set; }
+
+    /// <summary>Whether the next small write is to be a side write.</summary>
+    public bool Applies => IsAllowed && _pays;
+
+    /// <summary>Blocks that were written so since the store was opened.</summary>
+    public long Blocks { get; private set; }
+
+    /// <summary>Decides anew, after each commit.</summary>
+    public void Reconsider() =>
+        _pays =
+            (
+                atAnyLoad
+                || (
+                    speed.CommitsFast
+                    && !speed.IsSlow
+                    && writeBack.IsLoadHeavy
+                    && space.UnbrokenShare >= LeastUnbrokenShare
+                )
+            ) && figures.HasRoomForCopies;
+
+    /// <summary>A side write has so many blocks.</summary>
+    public void Count(int blocks)
+    {
+        Blocks += blocks;
+        writeBack.CountChanges(blocks);
+    }
+}
