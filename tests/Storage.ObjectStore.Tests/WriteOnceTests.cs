@@ -90,8 +90,10 @@ public sealed class WriteOnceTests
         target.VerifyAndClose();
     }
 
-    [Fact]
-    public void ARottenSideWriteOfAnEarlierCommitIsADamagedBlock()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void ARottenSideWriteOfAnEarlierCommitIsADamagedBlock(bool isNextTorn)
     {
         using var kit = new StoreKit(s_always);
         ScatteredObject target = Open(kit);
@@ -102,12 +104,13 @@ public sealed class WriteOnceTests
         }
 
         kit.Image[kit.Device!.Log[0].Offset] ^= 1;
+        kit.Image.AsSpan((int)kit.Device.Log[^1].Offset + 64, isNextTorn ? BlockBytes - 64 : 0).Clear();
         Restart(kit, target);
         Assert.Equal(
             ReadStatus.ChecksumMismatch,
             kit.Read(target.Store, ScatteredObject.Collection, ScatteredObject.Id, 0, BlockBytes).Status
         );
-        target.Write(0);
+        target.Write(0, 2);
         target.VerifyAndClose();
     }
 

@@ -93,8 +93,9 @@ public sealed record DiskStoreOptions
     /// <summary>Where small overwrites of whole blocks go when they leave the journal.</summary>
     public WriteBackPlace WriteBackPlace { get; init; } = WriteBackPlace.Adaptive;
 
-    /// <summary>With <see cref="IWriteOnceStore.MayWriteOnce"/>, do so on any disk and at any load; for tests.</summary>
-    internal bool WritesOnceAtAnyLoad { get; init; }
+    /// <summary>With <see cref="IWriteOnceStore.MayWriteOnce"/>, do so on any disk and at any load; for tests and the
+    /// simulator.</summary>
+    public bool WritesOnceAtAnyLoad { get; init; }
 
     /// <summary>When objects that small writes have scattered are put in order again.</summary>
     public DefragmentationMode Defragmentation { get; init; } = DefragmentationMode.WhereItPays;

@@ -451,6 +451,10 @@ internal sealed class StoreParts : IDisposable
     {
         Checkpointer.OnJournalWritten();
         WriteOnce.Reconsider();
+        if (WriteOnce.Applies)
+        {
+            Defragmenter.OnSideWrites();
+        }
     }
 
     private void OnDataReady()

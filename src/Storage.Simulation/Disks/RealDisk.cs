@@ -32,6 +32,7 @@ internal sealed class RealDisk : IDisposable
             DatabaseCacheBytes = 256 << 20,
             InlineCheckpoints = true,
             InlineCompression = true,
+            WritesOnceAtAnyLoad = random.Next(2) == 0,
             Pool = new BufferPool(idleBudget: 0),
         };
         DiskObjectStore.Format(_folder, DeviceImage.Length, id, _options);
@@ -61,6 +62,11 @@ internal sealed class RealDisk : IDisposable
     /// <exception cref="SimulationFailedException">A sound disk has lost writes, or is said to have.</exception>
     public DiskObjectStore Open(IEventLoop process, Action<Action> complete, Action<string> count)
     {
+        if (_store is { WrittenOnceBytes: > 0 })
+        {
+            count("journal.side_writes");
+        }
+
         _backup = (Image.Copy(), Directory.GetFiles(Database).ToDictionary(file => file, File.ReadAllBytes));
         var loop = new MountLoop(process);
         var device = new SimulatedDevice(Image, end => (loop.IsMounting ? AtOnce : complete)(end));

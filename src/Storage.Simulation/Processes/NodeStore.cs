@@ -11,7 +11,7 @@ namespace Storage.Simulation.Processes;
 
 /// <summary>A process's disk: traced, and closed to a process that is dead. Where the process has a real
 /// store, the memory store follows it as a model that checkers can look into, also after the process's end.</summary>
-internal sealed class NodeStore : IObjectStore, IWatchedStore, IStoreCompletion
+internal sealed class NodeStore : IObjectStore, IWatchedStore, IWriteOnceStore, IStoreCompletion
 {
     private readonly NodeLoop _loop;
     private readonly MemoryObjectStore _inner;
@@ -67,6 +67,12 @@ internal sealed class NodeStore : IObjectStore, IWatchedStore, IStoreCompletion
     public JournalDamage JournalDamage => _front.JournalDamage;
 
     public IMetadataFetcher Fetcher => _front.Fetcher;
+
+    public bool MayWriteOnce
+    {
+        get => _front is IWriteOnceStore { MayWriteOnce: true };
+        set => (_front as IWriteOnceStore)?.MayWriteOnce = value;
+    }
 
     private bool IsReal => _front != _inner;
 

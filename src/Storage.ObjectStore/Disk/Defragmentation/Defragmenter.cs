@@ -45,6 +45,7 @@ internal sealed class Defragmenter(
     private ChunkName? _moving;
     private int _fetchRounds;
     private TimeSpan _beganAt;
+    private TimeSpan _restUntil;
     private long _clientOperations; // when the last move ended
     private bool _isStopped = mode == DefragmentationMode.Off;
 
@@ -69,7 +70,14 @@ internal sealed class Defragmenter(
         {
             Note(chunk, loop.Now);
         }
+        else if (_chunks.Count > 0 && chunk.Owner is { } owner)
+        {
+            _chunks.Postpone(new ChunkName(owner.Collection.Id, owner.Id, chunk.Index), loop.Now);
+        }
     }
+
+    /// <summary>Side writes are scattering objects. They are too many to note which, so all wait.</summary>
+    public void OnSideWrites() => _restUntil = loop.Now + s_quiet;
 
     /// <summary>A chunk is read. It may have been scattered before the store was opened.</summary>
     public void OnRead(Chunk chunk)
@@ -133,7 +141,7 @@ internal sealed class Defragmenter(
 
         if (
             !checkpointer.IsIdle
-            || !(IsEager || writeBack.IsLoadLight)
+            || !(IsEager || (writeBack.IsLoadLight && loop.Now >= _restUntil))
             || !hasRoom()
             || !_chunks.TryTake(IsEager ? loop.Now : loop.Now - s_quiet, out ChunkName chunk)
         )

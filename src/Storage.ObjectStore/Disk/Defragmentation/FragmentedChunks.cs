@@ -29,7 +29,7 @@ internal sealed class FragmentedChunks
     /// <summary>Notes a chunk, and that its object was written at a time.</summary>
     public void Add(ChunkName chunk, TimeSpan writtenAt)
     {
-        ChunkName first = chunk with { Index = chunk.Index / ChunksInEntry * ChunksInEntry };
+        ChunkName first = FirstOf(chunk);
         if (_entries.Count == MostEntries && !_entries.ContainsKey(first))
         {
             return;
@@ -48,6 +48,15 @@ internal sealed class FragmentedChunks
         ulong bit = 1UL << (chunk.Index % ChunksInEntry);
         Count += (entry.Mask & bit) == 0 ? 1 : 0;
         entry = (entry.Mask | bit, writtenAt > entry.WrittenAt ? writtenAt : entry.WrittenAt);
+    }
+
+    /// <summary>Notes that a chunk's object was written, if the list has that part of it.</summary>
+    public void Postpone(ChunkName chunk, TimeSpan writtenAt)
+    {
+        if (_entries.TryGetValue(FirstOf(chunk), out (ulong Mask, TimeSpan) entry))
+        {
+            _entries[FirstOf(chunk)] = (entry.Mask, writtenAt);
+        }
     }
 
     /// <summary>Takes a chunk whose object was not written after a time. The chunks of one object come one after the
@@ -79,4 +88,10 @@ internal sealed class FragmentedChunks
         chunk = default;
         return false;
     }
+
+    private static ChunkName FirstOf(ChunkName chunk) =>
+        chunk with
+        {
+            Index = chunk.Index / ChunksInEntry * ChunksInEntry,
+        };
 }

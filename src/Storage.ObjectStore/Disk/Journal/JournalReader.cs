@@ -50,7 +50,7 @@ internal sealed class JournalReader(
         if (
             batches is [.., var last]
             && last.LastTransaction > state.LastTransaction
-            && (last.Damage is { MayBeTorn: true } || !await sideWrites.AreWholeAsync(last))
+            && (last.Damage is { MayBeTorn: true } || await HasTornSideWritesAsync(last))
         )
         {
             // If it is torn, applying it would replace sound blocks by damaged ones.
@@ -149,6 +149,19 @@ internal sealed class JournalReader(
                     + "filled from the other copies."
             );
         }
+    }
+
+    // Even a single wrong bit counts: an unwritten unit may hold an earlier version of the very same block.
+    private async Task<bool> HasTornSideWritesAsync(JournalBatch last) =>
+        !await HasNextHeaderAsync(_head)
+        && !await HasNextHeaderAsync(NextTurn)
+        && !await sideWrites.AreWholeAsync(last);
+
+    private async Task<bool> HasNextHeaderAsync(long position)
+    {
+        BufferSegment header = await ring.ReadFromAsync(position);
+        return JournalFormat.TryReadHeader(header.Span, super.Store, _nextSequence, out ulong epoch, out _)
+            && epoch == state.Epoch;
     }
 
     private ValueTask<bool> IsFollowedAsync(JournalBatch batch) =>

@@ -20,6 +20,10 @@ internal sealed class WriteOncePolicy(
 {
     // Side writes use unbroken space up, and free single units. Large writes must go on finding long runs.
     private const double LeastUnbrokenShare = 0.25;
+
+    // One of so many commits has none: only blocks that return to their places unmask a hard disk behind a cache.
+    private const int ProbeInterval = 128;
+    private uint _commits;
     private bool _pays;
 
     /// <inheritdoc cref="IWriteOnceStore.MayWriteOnce"/>
@@ -42,7 +46,9 @@ internal sealed class WriteOncePolicy(
                     && writeBack.IsLoadHeavy
                     && space.UnbrokenShare >= LeastUnbrokenShare
                 )
-            ) && figures.HasRoomForCopies;
+            )
+            && figures.HasRoomForCopies
+            && ++_commits % ProbeInterval != 0;
 
     /// <summary>A side write has so many blocks.</summary>
     public void Count(int blocks)
