@@ -23,7 +23,7 @@ internal sealed class VhostConnection : IDisposable
     private readonly DescriptorSocket _socket;
     private readonly VirtioDisk _disk;
     private DescriptorSocket? _toHypervisor;
-    private SharedMemory? _inflight;
+    private ShutOutMark? _shutOut;
     private ILoopTimer? _retirement;
     private VirtioFeatures _features;
     private long? _toldSize;
@@ -75,7 +75,7 @@ internal sealed class VhostConnection : IDisposable
             _isClosed = true;
             _retirement?.Cancel();
             _disk.Dispose();
-            _inflight?.Dispose();
+            _shutOut?.Dispose();
             _toHypervisor?.Dispose();
             _socket.Dispose();
         }
@@ -230,7 +230,7 @@ internal sealed class VhostConnection : IDisposable
                 var kick = new EventDescriptor(message.TakeDescriptor());
                 kick.Watch(_home.Loop, () => _disk.Wake(queue));
                 bool hasEventIndex = _features.HasFlag(VirtioFeatures.EventIndex);
-                _disk.ChangeRing(queue, () => queue.Start(kick, _inflight, hasEventIndex));
+                _disk.ChangeRing(queue, () => queue.Start(kick, hasEventIndex));
                 TellOfSize();
                 break;
         }
@@ -299,12 +299,12 @@ internal sealed class VhostConnection : IDisposable
     {
         Require(!_disk.Queues.Any(queue => queue.IsStarted), "the in-flight area was changed while in use");
         Require(
-            (message.UInt64At(0) % InflightTable.BytesPerQueue, message.UInt64At(8)) == (sizeof(ulong), 0),
+            message.UInt64At(0) == ShutOutMark.Length && message.UInt64At(8) == 0,
             "the in-flight area is not one of this server's"
         );
-        _inflight?.Dispose();
-        _inflight = message.Map(lengthField: 0, offsetField: 8);
-        if (InflightTable.ShutOutMarkOf(_inflight) != 0 && !_disk.Volume.IsShutOut)
+        _shutOut?.Dispose();
+        _shutOut = new ShutOutMark(message.Map(lengthField: 0, offsetField: 8));
+        if (_shutOut.IsSet && !_disk.Volume.IsShutOut)
         {
             _disk.Volume.ShutOut("it was fenced or detached before the gateway restarted");
         }
@@ -314,9 +314,9 @@ internal sealed class VhostConnection : IDisposable
 
     private void RememberShutOut()
     {
-        if (_disk.Volume.IsShutOut && _inflight is not null && !_isClosed)
+        if (_disk.Volume.IsShutOut && !_isClosed)
         {
-            InflightTable.ShutOutMarkOf(_inflight) = 1;
+            _shutOut?.Set();
         }
     }
 
@@ -325,9 +325,8 @@ internal sealed class VhostConnection : IDisposable
     {
         int queues = (ushort)message.UInt32At(16);
         Require(queues is > 0 and <= VirtioBlock.MostQueues, $"a disk cannot have {queues} queues");
-        long length = InflightTable.LengthOfArea(queues);
-        using SafeFileHandle file = SharedMemory.CreateFile(length);
-        Reply(message, [.. BitConverter.GetBytes(length), .. new byte[8], .. message.Body[16..]], file);
+        using SafeFileHandle file = SharedMemory.CreateFile(ShutOutMark.Length);
+        Reply(message, [.. BitConverter.GetBytes(ShutOutMark.Length), .. new byte[8], .. message.Body[16..]], file);
     }
 
     private void Reply(VhostMessage message, ulong value) => Reply(message, BitConverter.GetBytes(value));

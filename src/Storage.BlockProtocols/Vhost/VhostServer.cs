@@ -94,15 +94,14 @@ public sealed class VhostServer : IVhostSockets, IDisposable
         return _loops.VisitOthersAsync(other => other.WriteMetrics(page));
     }
 
-    /// <summary>Answers the requests in flight, and then disposes of the server. Its guests can then be migrated or
-    /// saved while they have no gateway.</summary>
+    /// <summary>Answers the requests in flight, and then disposes of the server.</summary>
     /// <param name="patience">How long the requests may take.</param>
     public async Task CloseAsync(TimeSpan patience)
     {
         Task<bool[]> others = _loops.AskOthersAsync(other => other.DrainAsync(patience));
         if (!await _first.DrainAsync(patience) | (await others).Contains(false))
         {
-            _first.Options.Warn("vhost guests have unanswered requests: migrate none before this gateway runs again");
+            _first.Options.Warn("vhost guests have unanswered requests, which their next gateway repeats");
         }
 
         Dispose();

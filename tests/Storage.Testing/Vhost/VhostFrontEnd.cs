@@ -87,6 +87,12 @@ internal sealed class VhostFrontEnd : IDisposable
     {
         Array.ForEach(Rings, ring => ring.Stop());
         Array.ForEach(Rings, ring => ring.Clear());
+        return DropInflightArea();
+    }
+
+    /// <summary>As QEMU, which neither migrates nor saves that memory.</summary>
+    public VhostFrontEnd DropInflightArea()
+    {
         _inflight?.File.Dispose();
         _inflight = null;
         return this;

@@ -146,25 +146,4 @@ public sealed class VhostDiskTests : IDisposable
         guest.Ask(5, [1, .. regions[..4]], guest.MemoryFile);
         Assert.Equal(1, ring.Run(Read, 0, new byte[8192]));
     }
-
-    [Fact]
-    public unsafe void AfterADeathAtAnyStepOfAnAnswerTheGuestGetsItOnce()
-    {
-        using SafeFileHandle file = SharedMemory.CreateFile(2 * 8192);
-        using var area = new SharedMemory(file, 0, 2 * 8192);
-        var table = new InflightTable(area, 1);
-        Array.ForEach<ushort>([9, 2, 5], table.Add);
-        table.BeginAnswer(2, 0);
-
-        // A later release reads these words.
-        Assert.Equal(0x5_0000UL, ((ulong*)area.Start)[1024 + 2]);
-        Assert.Equal([9, 2, 5], new InflightTable(area, 1).Recover(ushort.MaxValue));
-        Assert.Equal([9, 2, 5], new InflightTable(area, 1).Recover(0)); // another request has got that index
-        table.BeginAnswer(2, 1);
-        var next = new InflightTable(area, 1);
-        Assert.Equal([9, 5], next.Recover(1));
-        next.Add(2);
-        Assert.Equal([9, 5, 2], next.Recover(1));
-        Assert.Empty(new InflightTable(area, 0).Recover(1));
-    }
 }

@@ -20,25 +20,49 @@ public sealed class VhostTroubleTests : IDisposable
 
     public void Dispose() => _world.Dispose();
 
-    [Fact]
-    public void TheNextServerRepeatsExactlyWhatWasNotAnswered()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void TheNextServerRepeatsExactlyWhatWasNotAnswered(bool migratesMeanwhile)
     {
         VhostFrontEnd guest = _world.Connect(_export).Start();
         GuestRing ring = guest.Rings[0];
+        Assert.Equal(0, ring.Run(Write, 16, Pattern(4096, 4)));
         (Task arrived, Action release) = _world.HoldNextWrite();
         ring.Submit(1, Write, 0, Pattern(4096, 1));
         Until(() => arrived.IsCompleted);
-        Assert.Equal(0, ring.Run(Write, SecondObject, Pattern(4096, 2)));
+        ring.Submit(2, Write, SecondObject, Pattern(4096, 2));
+        Until(() => guest.Memory[ring.StatusOf(2)] == 0);
 
         _world.Restart();
-        ring.Prepare(0, Write, SecondObject, Pattern(4096, 9)); // the answered one's descriptors are the guest's again
-        ring.Submit(2, Write, 8, Pattern(4096, 3));
+        ring.Prepare(0, Write, 16, Pattern(4096, 9)); // the answered one's descriptors are the guest's again
+        ring.Submit(3, Write, 8, Pattern(4096, 3));
         release();
-        guest.Connect().Start();
-        Assert.Equal([(1, 0, 1), (2, 0, 1)], [ring.Reap(), ring.Reap()]);
-        Assert.Equal([.. Pattern(4096, 1), .. Pattern(4096, 3)], ring.Load(0, 8192));
+        (migratesMeanwhile ? guest.DropInflightArea() : guest).Connect().Start();
+        Assert.Equal([(1, 0, 1), (2, 0, 1), (3, 0, 1)], new[] { ring.Reap(), ring.Reap(), ring.Reap() }.Order());
+        Assert.Equal([.. Pattern(4096, 1), .. Pattern(4096, 3), .. Pattern(4096, 4)], ring.Load(0, 12288));
         Assert.Equal(Pattern(4096, 2), ring.Load(SecondObject, 4096));
-        Assert.Equal(5, ring.Stop());
+        Assert.Equal(6, ring.Stop());
+    }
+
+    [Fact]
+    public void ASlowRequestHoldsBackOnlyTheAnswersOfItsOwnQueue()
+    {
+        VhostFrontEnd guest = _world.Connect(_export, queues: 2);
+        GuestRing ring = guest.Rings[0];
+        ring.Clear(ushort.MaxValue);
+        guest.Start();
+        (Task arrived, Action release) = _world.HoldNextWrite();
+        ring.Submit(5, Write, 0, Pattern(4096, 1));
+        Until(() => arrived.IsCompleted);
+        ring.Submit(2, Write, SecondObject, Pattern(4096, 2));
+        ring.Submit(3, Read, 2 * SecondObject, new byte[512]);
+        Until(() => guest.Memory[ring.StatusOf(2)] == 0 && guest.Memory[ring.StatusOf(3)] == 0);
+        Assert.Equal(Pattern(4096, 2), guest.Rings[1].Load(SecondObject, 4096));
+        ushort usedMeanwhile = ring.UsedIndex;
+        release();
+        Assert.Equal(ushort.MaxValue, usedMeanwhile);
+        Assert.Equal([(5, 0, 1), (2, 0, 1), (3, 0, 513)], [ring.Reap(), ring.Reap(), ring.Reap()]);
     }
 
     [Fact]
@@ -81,17 +105,20 @@ public sealed class VhostTroubleTests : IDisposable
     }
 
     [Fact]
-    public void AWriteWaitsForSpaceWhileReadsGoOnButAStopDoesNotWaitForEver()
+    public void AWriteWaitsForSpaceWhileOtherQueuesGoOnButAStopDoesNotWaitForEver()
     {
         _world.Restart(patienceSeconds: 0.05);
-        GuestRing ring = _world.Connect(_export).Start().Rings[0];
+        VhostFrontEnd guest = _world.Connect(_export, queues: 2).Start();
+        GuestRing ring = guest.Rings[0];
         int refusals = 0;
         _world.Gateway.Client.Fault = Full;
         ring.Submit(1, Write, 0, Pattern(4096, 1));
         Until(() => refusals > 2 && _world.StateOf(_export).Problem == "its writes wait for space");
-        ring.Load(SecondObject, 512);
+        ring.Submit(2, Read, SecondObject, new byte[512]);
+        Until(() => guest.Memory[ring.StatusOf(2)] == 0);
+        guest.Rings[1].Load(SecondObject, 512);
         _world.Gateway.Client.Fault = null;
-        Assert.Equal((1, 0, 1), ring.Reap());
+        Assert.Equal([(1, 0, 1), (2, 0, 513)], [ring.Reap(), ring.Reap()]);
         Assert.Equal(Pattern(4096, 1), ring.Load(0, 4096));
 
         (refusals, _world.Gateway.Client.Fault) = (0, Full);

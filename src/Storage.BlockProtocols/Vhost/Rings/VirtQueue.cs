@@ -5,12 +5,16 @@ namespace Storage.Vhost;
 
 /// <summary>One queue of a guest's disk: which request is next, which are in flight, and when the guest is interrupted.
 /// A request is known by its <i>head</i>, the number of its first descriptor.</summary>
+/// <remarks>Requests end in any order, but the guest gets their answers in the order of the available ring. So the
+/// used index alone says where the next gateway resumes. Nothing but the rings is left when QEMU migrates or saves a
+/// guest whose gateway is dead.</remarks>
 internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
 {
+    private readonly Queue<ushort> _inFlight = []; // the available ring from _used up to NextAvailable
     private readonly Queue<ushort> _repeated = []; // in flight, and to be started again before new ones
     private readonly List<ushort> _postponed = [];
     private SplitRing? _ring; // null while it is stopped or broken
-    private InflightTable _inflight = null!;
+    private (bool IsInFlight, uint? Written)[] _requests = []; // by head; Written is null until it has ended
     private EventDescriptor? _kick;
     private EventDescriptor? _call;
     private bool _hasEventIndex;
@@ -59,7 +63,7 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
 
     /// <summary>Takes over the descriptor by which the guest kicks, and starts unless it has started.</summary>
     /// <exception cref="BrokenRingException">The ring cannot be used.</exception>
-    public void Start(EventDescriptor kick, SharedMemory? inflightArea, bool hasEventIndex)
+    public void Start(EventDescriptor kick, bool hasEventIndex)
     {
         bool wasStarted = IsStarted;
         _kick?.Dispose();
@@ -69,16 +73,9 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
             return;
         }
 
-        (_inflight, _hasEventIndex) = (new InflightTable(inflightArea, number), hasEventIndex);
+        (_requests, _hasEventIndex) = (new (bool, uint?)[Size], hasEventIndex);
         _ring = new SplitRing(memory, Addresses, Size);
-        _used = _notified = _ring.UsedIndex;
-        RepeatAll();
-        if (_inflight.IsShared)
-        {
-            // After a gateway's death the hypervisor can only guess. Each request that was taken is one of the two.
-            NextAvailable = (ushort)(_used + _repeated.Count);
-        }
-
+        NextAvailable = _used = _notified = _ring.UsedIndex;
         _call?.Signal(); // an earlier process may have died between an answer and its interrupt
     }
 
@@ -101,7 +98,7 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
 
         head = isNew ? _ring.HeadAt(NextAvailable) : head;
         _ring.ReadChain(head, readable, writable);
-        SplitRing.Require(!isNew || !_inflight.Contains(head), "a request was offered again before its answer");
+        SplitRing.Require(!isNew || !_requests[head].IsInFlight, "a request was offered again before its answer");
         return true;
     }
 
@@ -111,23 +108,25 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
         Active++;
         if (!_repeated.TryDequeue(out _))
         {
-            _inflight.Add(head);
+            _inFlight.Enqueue(head);
+            _requests[head].IsInFlight = true;
             NextAvailable++;
             _leftToTake--;
         }
     }
 
-    /// <summary>Gives a request back to the guest; <see cref="Interrupt"/> has to follow.</summary>
+    /// <summary>Gives a request back to the guest once all earlier ones have ended; <see cref="Interrupt"/> has to
+    /// follow.</summary>
     /// <param name="head">The request.</param>
     /// <param name="written">The bytes that were written to its buffers.</param>
     public void Answer(ushort head, uint written)
     {
         Invariant.Holds(--Active >= 0);
-        if (_ring is not null)
+        _requests[head].Written = written;
+        while (_inFlight.TryPeek(out ushort oldest) && _requests[oldest].Written is { } bytes)
         {
-            _inflight.BeginAnswer(head, (ushort)(_used + 1));
-            _ring.Publish(_used++, head, written);
-            _inflight.Remove(head);
+            _ring!.Publish(_used++, oldest, bytes);
+            _requests[_inFlight.Dequeue()] = default;
         }
     }
 
@@ -176,13 +175,18 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
         Active = 0;
         _postponed.Clear();
         _repeated.Clear();
-        Array.ForEach(_ring is null ? [] : _inflight.Recover(_used), _repeated.Enqueue);
+        foreach (ushort head in _inFlight)
+        {
+            _requests[head].Written = null;
+            _repeated.Enqueue(head);
+        }
     }
 
     /// <summary>Leaves the ring alone until the queue is stopped and started again.</summary>
     public void Break()
     {
         (_ring, _leftToTake) = (null, null);
+        _inFlight.Clear();
         _postponed.Clear();
         _repeated.Clear();
     }
