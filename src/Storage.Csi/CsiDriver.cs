@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Csi.Failover;
 using Storage.Csi.Hosting;
 using Storage.Hosting;
+using Storage.Reactor.Sockets;
 
 namespace Storage.Csi;
 

@@ -14,10 +14,6 @@ namespace Storage.Vhost;
 /// stay when it ends, and the next server listens at each of them again. Used on the gateway's first loop.</summary>
 public sealed class VhostServer : IVhostSockets, IDisposable
 {
-    private const int LongestPath = 107; // sockaddr_un
-    private const UnixFileMode OwnerAndGroup =
-        UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite;
-
     private readonly VhostLoop _first;
     private readonly PerLoop<VhostLoop> _loops;
     private readonly Dictionary<VhostExport, Listening> _sockets = [];
@@ -123,11 +119,11 @@ public sealed class VhostServer : IVhostSockets, IDisposable
     private void Listen(VhostExport export)
     {
         string path = PathOf(export);
-        if (Encoding.UTF8.GetByteCount(path) > LongestPath)
+        if (Encoding.UTF8.GetByteCount(path) > SocketFile.LongestPath)
         {
             throw new IOException(
-                $"{path} is longer than the {LongestPath} bytes that a socket's path may have; start the gateway with "
-                    + "a shorter --vhost-folder"
+                $"{path} is longer than the {SocketFile.LongestPath} bytes that a socket's path may have; start the "
+                    + "gateway with a shorter --vhost-folder"
             );
         }
 
@@ -142,7 +138,7 @@ public sealed class VhostServer : IVhostSockets, IDisposable
             listener = StreamListener.ForDescriptors(_first.Loop, new UnixDomainSocketEndPoint(fresh), socket =>
                 ServeAsync(export, socket, guests).Watch(failure => _first.Options.Warn($"{path}: {failure}"))
             );
-            File.SetUnixFileMode(fresh, OwnerAndGroup);
+            File.SetUnixFileMode(fresh, SocketFile.Mode);
             File.Move(fresh, path, overwrite: true);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -7,6 +7,7 @@ using Storage.Gateway;
 using Storage.Hosting;
 using Storage.Nbd;
 using Storage.Reactor;
+using Storage.Reactor.Sockets;
 
 namespace Storage.Daemons.Gateways;
 

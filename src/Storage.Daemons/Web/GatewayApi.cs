@@ -13,6 +13,7 @@ using Storage.Daemons.Gateways;
 using Storage.Gateway;
 using Storage.Hosting;
 using Storage.Reactor.Metrics;
+using Storage.Reactor.Sockets;
 using Storage.Services;
 
 namespace Storage.Daemons.Web;

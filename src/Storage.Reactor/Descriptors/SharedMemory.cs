@@ -46,8 +46,15 @@ public sealed unsafe class SharedMemory : IDisposable
 
     /// <summary>Makes a file of zeroes in memory, whose length nobody can change.</summary>
     /// <exception cref="IoException">The system gives none.</exception>
-    public static SafeFileHandle CreateFile(long length)
+    public static SafeFileHandle CreateFile(long length) =>
+        TryCreateFile(length, out int error) is >= 0 and var descriptor
+            ? new SafeFileHandle(descriptor, ownsHandle: true)
+            : throw new IoException(error, $"cannot make {length} bytes of shared memory");
+
+    /// <summary>As <see cref="CreateFile"/>, but gives a bare descriptor, or -1 and the system's error.</summary>
+    internal static int TryCreateFile(long length, out int error)
     {
+        // The seals keep one process from taking memory away, which would kill the other at its next access.
         int descriptor = Libc.MemoryFile("storage", Libc.MemoryCloexec | Libc.MemoryAllowSealing);
         if (
             descriptor >= 0
@@ -55,12 +62,13 @@ public sealed unsafe class SharedMemory : IDisposable
             && Libc.FileControl(descriptor, Libc.AddSeals, Libc.SealShrink | Libc.SealGrow | Libc.SealSeal) == 0
         )
         {
-            return new SafeFileHandle(descriptor, ownsHandle: true);
+            error = 0;
+            return descriptor;
         }
 
-        int error = Libc.LastError;
+        error = Libc.LastError;
         _ = Libc.Close(descriptor);
-        throw new IoException(error, $"cannot make {length} bytes of shared memory");
+        return -1;
     }
 
     /// <summary>Unmaps it.</summary>

@@ -1,5 +1,6 @@
 using System.Numerics;
 using Storage.Invariants;
+using Storage.Reactor.Descriptors;
 using Storage.Reactor.Native;
 
 namespace Storage.Reactor.Sockets;
@@ -87,18 +88,13 @@ internal sealed unsafe class SharedStream : IDisposable
     public static SharedStream? TryCreate(int ringSize, out int descriptor)
     {
         Invariant.Holds(IsRingSize(ringSize));
-        descriptor = Libc.MemoryFile("storage", Libc.MemoryCloexec | Libc.MemoryAllowSealing);
+        descriptor = SharedMemory.TryCreateFile((long)Length(ringSize), out _);
         if (descriptor < 0)
         {
             return null;
         }
 
-        // Nobody can take the memory away from under the other one, which would be killed by the next access.
-        nint memory =
-            Libc.Truncate(descriptor, (long)Length(ringSize)) == 0
-            && Libc.FileControl(descriptor, Libc.AddSeals, Libc.SealShrink | Libc.SealGrow | Libc.SealSeal) == 0
-                ? Map(descriptor, ringSize)
-                : -1;
+        nint memory = Map(descriptor, ringSize);
         if (memory != -1)
         {
             return new SharedStream(memory, ringSize, dialling: true);

@@ -2,13 +2,13 @@ using System.Net.Sockets;
 using System.Text;
 using Storage.Coding;
 
-namespace Storage.Hosting;
+namespace Storage.Reactor.Sockets;
 
 /// <summary>The file of a Unix socket that others connect to.</summary>
 public static class SocketFile
 {
     /// <summary>Bytes of a path that a Unix socket's address can hold.</summary>
-    private const int LongestPath = 107;
+    public const int LongestPath = 107;
 
     /// <summary>Its owner may connect, and its group.</summary>
     public const UnixFileMode Mode =
