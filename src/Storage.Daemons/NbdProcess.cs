@@ -96,7 +96,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             : FaultSocket.TryStart(context, _session.Thread, _session.Faults!, faultFolder);
         _registration = await GatewayRegistration
             .StartAsync(context, _session, "nbd", address, (name, beacon) =>
-                _portals = plan is null ? null : new PortalKeeper(context, _session, _core!, plan, name, beacon)
+                _portals = plan is null ? null : new PortalKeeper(context, _session, _core!, plan, name, beacon, _vhost)
             )
             .ConfigureAwait(false);
         context.Log.LogInformation("{Daemon} listens on {Address}", context.Name, address);

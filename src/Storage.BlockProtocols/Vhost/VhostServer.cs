@@ -17,9 +17,11 @@ public sealed class VhostServer : IVhostSockets, IDisposable
     private readonly VhostLoop _first;
     private readonly PerLoop<VhostLoop> _loops;
     private readonly Dictionary<VhostExport, Listening> _sockets = [];
+    private readonly Dictionary<VhostExport, string> _unserved = []; // with the reason; none is in _sockets
     private bool _isClosed;
 
-    /// <summary>Listens at the sockets that the folder has. One that fails is reported and left out.</summary>
+    /// <summary>Listens at the sockets that the folder has. One that fails becomes a <see cref="Problem"/>.
+    /// </summary>
     /// <param name="loop">The gateway's first loop.</param>
     /// <param name="core">That loop's core.</param>
     /// <param name="options">Settings.</param>
@@ -38,13 +40,18 @@ public sealed class VhostServer : IVhostSockets, IDisposable
             }
             catch (IOException e)
             {
+                _unserved[export] = e.Message;
                 options.Warn(e.Message);
             }
         }
     }
 
     /// <inheritdoc/>
-    public IReadOnlyCollection<VhostExport> Exports => _sockets.Keys;
+    public IReadOnlyCollection<VhostExport> Exports => [.. _sockets.Keys, .. _unserved.Keys];
+
+    /// <summary>Why it does not listen at one of its sockets, until that is added again or removed; else null.
+    /// </summary>
+    public string? Problem => _unserved.Values.FirstOrDefault();
 
     private string Folder => _first.Options.Folder;
 
@@ -53,7 +60,7 @@ public sealed class VhostServer : IVhostSockets, IDisposable
     {
         List<StrongBox<VhostConnection?>> guests = _sockets.GetValueOrDefault(export)?.Guests ?? [];
         string? problem = guests.Select(guest => guest.Value?.Problem).FirstOrDefault(text => text is not null);
-        return new VhostSocketState(PathOf(export), guests.Count, problem);
+        return new VhostSocketState(PathOf(export), guests.Count, problem ?? _unserved.GetValueOrDefault(export));
     }
 
     /// <inheritdoc/>
@@ -76,9 +83,9 @@ public sealed class VhostServer : IVhostSockets, IDisposable
     /// <inheritdoc/>
     public void Remove(VhostExport export)
     {
-        if (_sockets.Remove(export, out Listening? socket))
+        if (_sockets.Remove(export, out Listening? socket) || _unserved.Remove(export))
         {
-            socket.Listener.Dispose();
+            socket?.Listener.Dispose();
             File.Delete(PathOf(export));
         }
     }
@@ -148,6 +155,7 @@ public sealed class VhostServer : IVhostSockets, IDisposable
         }
 
         old?.Listener.Dispose();
+        _unserved.Remove(export);
         _sockets[export] = new Listening(listener, guests);
     }
 

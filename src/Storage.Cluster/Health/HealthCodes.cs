@@ -611,7 +611,8 @@ public static class HealthCodes
             "A block gateway cannot listen for iSCSI or NVMe/TCP, usually because another program has the port.",
             """
             `ss -ltnp` names that program. End it, and the gateway takes the port by itself; or
-            [give the gateway another address](../operate/gateways.md#iscsi-and-nvmetcp).
+            [give the gateway another address](../operate/gateways.md#iscsi-and-nvmetcp). If the details name a
+            vhost socket, repair its folder and restart the gateway.
             """
         );
 

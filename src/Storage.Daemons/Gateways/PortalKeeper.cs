@@ -4,6 +4,7 @@ using Storage.Gateway;
 using Storage.Hosting;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
+using Storage.Vhost;
 using Storage.Volumes;
 
 namespace Storage.Daemons.Gateways;
@@ -20,6 +21,7 @@ internal sealed class PortalKeeper : IDisposable
     private readonly ClientSession _session;
     private readonly PortalPlan _plan;
     private readonly GatewayBeacon _beacon;
+    private readonly VhostServer? _vhost;
     private readonly MapPortals _portals = new();
     private readonly TargetGateway _targets;
     private readonly string _name;
@@ -38,10 +40,11 @@ internal sealed class PortalKeeper : IDisposable
         GatewayCore core,
         PortalPlan plan,
         string name,
-        GatewayBeacon beacon
+        GatewayBeacon beacon,
+        VhostServer? vhost
     )
     {
-        (_context, _session, _plan, _name, _beacon) = (context, session, plan, name, beacon);
+        (_context, _session, _plan, _name, _beacon, _vhost) = (context, session, plan, name, beacon, vhost);
         _openerName = core.Options.Name;
         _targets = new TargetGateway(core, new StoredTargetDirectory(core.Store, context.Warn), _portals);
         if (core.Options.ClientIdentity?.RightsIn(session.Inner.Map!) is { IsOperator: false })
@@ -114,7 +117,7 @@ internal sealed class PortalKeeper : IDisposable
             return;
         }
 
-        GatewayPortals served = _servers!.Listen() with { OpenerName = _openerName, Contended = contended };
+        GatewayPortals served = _servers!.Listen(_vhost?.Problem) with { OpenerName = _openerName, Contended = contended };
         if (served != _own.Portals)
         {
             _own = _own with { Portals = served };

@@ -47,12 +47,13 @@ internal sealed class TargetServers : IDisposable
 
     /// <summary>Takes the ports that it does not have yet.</summary>
     /// <returns>What it serves now.</returns>
-    public GatewayPortals Listen()
+    /// <param name="vhostProblem">Is reported together with the problems of the ports.</param>
+    public GatewayPortals Listen(string? vhostProblem)
     {
         _iscsiPort?.TryListen();
         _nvmePort?.TryListen();
         _discoveryPort?.TryListen();
-        string?[] problems = [_iscsiPort?.Problem, _nvmePort?.Problem, _discoveryPort?.Problem];
+        string?[] problems = [_iscsiPort?.Problem, _nvmePort?.Problem, _discoveryPort?.Problem, vhostProblem];
         return new(
             _iscsiPort?.Announced ?? "",
             _nvmePort?.Announced ?? "",

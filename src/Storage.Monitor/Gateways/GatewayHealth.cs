@@ -40,11 +40,12 @@ internal static class GatewayHealth
         HealthReport.Add(
             findings,
             HealthCodes.PortalUnavailable,
-            $"{HealthReport.Plural(unserved.Length, "gateway")} cannot serve iSCSI or NVMe/TCP",
+            $"{HealthReport.Plural(unserved.Length, "gateway")} cannot serve iSCSI, NVMe/TCP or vhost-user",
             unserved,
             "end the program that has the port ('ss -ltnp' names it), and the gateway takes the port by itself; or "
                 + "start the gateway with another address or 'off' for --iscsi-listen, --nvme-listen or "
-                + "--nvme-discovery-listen (on a node: NBD_OPTIONS in /etc/storage/storage.conf)"
+                + "--nvme-discovery-listen (on a node: NBD_OPTIONS in /etc/storage/storage.conf); for a vhost socket, "
+                + "repair its folder and restart the gateway"
         );
 
         string[] contended =

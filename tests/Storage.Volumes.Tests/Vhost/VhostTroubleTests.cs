@@ -181,6 +181,33 @@ public sealed class VhostTroubleTests : IDisposable
     }
 
     [Fact]
+    public void ASocketThatCannotBeServedIsAProblemUntilItIsAddedAgainOrRemoved()
+    {
+        VhostExport other = _export with { IsReadOnly = true };
+        _world.Run(() => Task.WhenAll(_world.Server.AddAsync(_export), _world.Server.AddAsync(other)));
+        string obstacle = Path.Combine(Path.GetDirectoryName(_world.StateOf(_export).Path)!, "vhost.new");
+        _world.Gateway.Run(() =>
+        {
+            _world.Server.Dispose();
+            return Directory.CreateDirectory(obstacle);
+        });
+        _world.Restart();
+        Assert.Equal(2, _world.Server.Exports.Count);
+        Assert.Contains("cannot listen", _world.StateOf(_export).Problem);
+
+        Directory.Delete(obstacle);
+        Assert.Equal(64 << 20, _world.Connect(_export).ReadSize());
+        Assert.Contains(other.FileName, _world.Server.Problem);
+        _world.Gateway.Run(() =>
+        {
+            _world.Server.Remove(other);
+            return true;
+        });
+        Assert.Null(_world.Server.Problem);
+        Assert.False(File.Exists(_world.StateOf(other).Path));
+    }
+
+    [Fact]
     public void ASocketFollowsItsVolumeAndNotItsName()
     {
         VolumeStore store = _world.Gateway.Store;
