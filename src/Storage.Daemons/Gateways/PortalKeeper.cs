@@ -117,7 +117,11 @@ internal sealed class PortalKeeper : IDisposable
             return;
         }
 
-        GatewayPortals served = _servers!.Listen(_vhost?.Problem) with { OpenerName = _openerName, Contended = contended };
+        GatewayPortals served = _servers!.Listen(_vhost?.Problem) with
+        {
+            OpenerName = _openerName,
+            Contended = contended,
+        };
         if (served != _own.Portals)
         {
             _own = _own with { Portals = served };
