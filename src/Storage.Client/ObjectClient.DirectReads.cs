@@ -66,6 +66,7 @@ public sealed partial class ObjectClient
         if (
             read.Operation!.ReadLength == 0
             || !read.IsRouted
+            || read.Context.Watch is not null
             || read.Context.ReadSnapshot is not (null or ObjectId.NoSnapshot)
         )
         {

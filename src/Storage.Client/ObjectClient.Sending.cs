@@ -386,6 +386,12 @@ public sealed partial class ObjectClient
                     ? OperationFlags.Trace
                     : OperationFlags.None
             );
+        if (context.Watch is { } watch && _map!.Level >= FormatLevel.Watches)
+        {
+            flags |= OperationFlags.Watch;
+            watch.OnSent(this, session);
+        }
+
         _body.Clear();
         new OperationRequest
         {

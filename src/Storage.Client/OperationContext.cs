@@ -41,6 +41,10 @@ public readonly record struct OperationContext(
     /// no redirection. OSDs refuse it to everybody else.</summary>
     [Experimental(NoPromise.Id)]
     public ObjectPlace? MoverPlace { get; init; }
+
+    /// <summary>For reads: learns when the object may have changed since.</summary>
+    [Experimental(NoPromise.Id)]
+    public ObjectWatch? Watch { get; init; }
 }
 
 /// <summary>What an operation says about how its object is used.</summary>

@@ -21,6 +21,9 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
 
     public OsdId Osd => osd.Id;
 
+    /// <summary>Rises to end each <see cref="ObjectWatch"/> that was sent here.</summary>
+    public long WatchRound { get; private set; }
+
     /// <summary>Whether it is time to send: connected or dialling, and the queue is not full.</summary>
     public bool CanSend => _connection is not null && !_congested;
 
@@ -53,6 +56,7 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
     public void Retire()
     {
         _retired = true;
+        WatchRound++;
         _retry?.Cancel();
         IConnection? connection = _connection;
         _connection = null;
@@ -94,6 +98,9 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
                 break;
             case MessageType.ShardHolders:
                 client.OnShardHolders(this, ShardHolders.Decode(message.Body));
+                break;
+            case MessageType.WatchesEnded:
+                WatchRound++;
                 break;
             case MessageType.MapUpdate:
                 client.OnMapUpdate(MapUpdate.Decode(message.Body));
@@ -140,6 +147,7 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
 
     private void Lost()
     {
+        WatchRound++;
         client.OnSessionLost(this);
         if (_retired)
         {

@@ -148,6 +148,9 @@ public static class FormatLevel
     /// <summary>A store may write small blocks beside their commit; older releases could not replay that.</summary>
     public const byte SideWrites = SickDisks;
 
+    /// <summary>A read may ask to be told of the next write to its object; older OSDs would refuse it.</summary>
+    public const byte Watches = SickDisks;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = SickDisks;
 }

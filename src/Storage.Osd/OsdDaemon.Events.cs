@@ -17,6 +17,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
 
     void IMapEvents.OnMap(ClusterMap? before, bool wasUp)
     {
+        _clients.Watches.EndAll();
         _peers.FollowMap(_boot.IsProving);
         _state.ApplySettings();
         _work.ApplySettings();

@@ -47,7 +47,7 @@ public sealed class ScheduleTests
     public void ARunWhoseGatewayWasKilledAfterAnyStepIsCompletedByAnother() =>
         _world.Run(async () =>
         {
-            for (int steps = 0; steps < 24; steps++)
+            for (int steps = 0; steps < 25; steps++)
             {
                 await _world.CreateAsync($"disk{steps}", steps + 1);
                 await CreateAsync(new(Request()) { Volume = $"pool/disk{steps}", EverySeconds = 3600 });
@@ -310,7 +310,7 @@ public sealed class ScheduleTests
         });
 
     [Fact]
-    public void AnIdleGatewayMakesTwoReadsInEachPoolHoweverManySchedulesWait() =>
+    public void AnIdleGatewayMakesNoReadsHoweverManySchedulesWait() =>
         _world.Run(async () =>
         {
             await _world.CreateAsync("disk", 1);
@@ -338,7 +338,7 @@ public sealed class ScheduleTests
             await _world.PauseAsync(JobWorld.Quick.Poll * 2.5);
             operations.Clear();
             await _world.PauseAsync(JobWorld.Quick.Poll * 10);
-            Assert.Equal(10 * 3 * 2, operations.Count);
+            Assert.Empty(operations);
         });
 
     private PoolInfo Pool => _world.Store.Client.Map!.FindPool("pool")!;

@@ -121,6 +121,10 @@ public enum MessageType : ushort
     /// <see cref="Messaging.ShardHolders"/>.</summary>
     ShardHolders = 0x204,
 
+    /// <summary>OSD → client: an object that was read with <see cref="OperationFlags.Watch"/> on this connection may
+    /// have changed. Body: version u8.</summary>
+    WatchesEnded = 0x205,
+
     /// <summary>OSD ↔ OSD: first number of those that Storage.Osd defines, up to 0x3FF.</summary>
     OsdPeerFirst = 0x300,
 

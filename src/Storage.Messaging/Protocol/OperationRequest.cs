@@ -35,7 +35,8 @@ public readonly ref struct OperationRequest
         | OperationFlags.Stream
         | OperationFlags.Tiered
         | OperationFlags.Mover
-        | OperationFlags.Astray;
+        | OperationFlags.Astray
+        | OperationFlags.Watch;
 
     /// <summary>The most steps in one operation.</summary>
     public const int MostSteps = 16_384;
@@ -278,6 +279,10 @@ public enum OperationFlags : ushort
 
     /// <summary>The sender has been redirected in circles: the directory is to look into the object first.</summary>
     Astray = 4096,
+
+    /// <summary>The primary is to send <see cref="MessageType.WatchesEnded"/> once, at the latest when the next write
+    /// to the object ends or its map changes.</summary>
+    Watch = 8192,
 }
 
 /// <summary>

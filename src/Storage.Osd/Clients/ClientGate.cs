@@ -32,6 +32,9 @@ internal sealed partial class ClientGate(
     /// <summary>Bytes of operations that each client may have under way.</summary>
     public long ShareOfBytes => state.Options.ClientBytes / Math.Max(1, _clients - _forProbes.Count);
 
+    /// <summary>Who is told of writes.</summary>
+    public WatchedObjects Watches => field ??= new WatchedObjects(state);
+
     private LargeWriteQueue LargeWrites => _largeWrites ??= new LargeWriteQueue(state, Route);
 
     /// <summary>A client has connected.</summary>
@@ -50,6 +53,7 @@ internal sealed partial class ClientGate(
         accepted.Remove(connection);
         _clients--;
         _forProbes.Remove(connection);
+        Watches.Forget(connection);
         if (state.IsRunning)
         {
             foreach (PlacementGroup group in groups.All)
@@ -304,6 +308,11 @@ internal sealed partial class ClientGate(
                 operation.Connection.Send(MessageType.ShardHolders, body.WrittenSpan);
             }
 
+            if ((operation.Flags & OperationFlags.Watch) != 0)
+            {
+                Watches.Add(operation);
+            }
+
             group.Operations.Execute(operation);
         }
         else if ((operation.Flags & OperationFlags.Direct) == 0 || groups.Find(id)?.TryReadDirectly(operation) != true)
@@ -338,6 +347,7 @@ internal sealed partial class ClientGate(
 
     private void End(ClientOperation operation)
     {
+        Watches.OnEnded(operation);
         LargeWrites.OnEnded(operation);
         operation.Session.OnEnd(operation.HeldBytes);
         operations.End(operation);

@@ -7,7 +7,8 @@ public sealed record JobOptions
     /// <summary>How often a runner shows that it is alive, stores its progress, and notices a cancellation.</summary>
     public TimeSpan Renewal { get; init; } = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>How often a gateway reads the list of each pool's unfinished jobs.</summary>
+    /// <summary>How often a gateway reads the list of each pool's unfinished jobs, unless it has stayed empty.
+    /// </summary>
     public TimeSpan Poll { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary>A gateway takes a job whose runner has been silent for this long.</summary>

@@ -1,3 +1,4 @@
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Reactor.Metrics;
@@ -5,8 +6,8 @@ using Storage.Reactor.Metrics;
 namespace Storage.Services;
 
 /// <summary>A gateway's part in jobs: it runs those that it is asked for, those that wait, and those whose runner has
-/// died. While no job is unfinished and no schedule is due, it makes two small reads in each pool per
-/// <see cref="JobOptions.Poll"/>.</summary>
+/// died. While no job is unfinished and no schedule is due, it reads a pool's two tables only when their
+/// <see cref="ObjectWatch"/> has ended.</summary>
 /// <param name="services">The gateway's services.</param>
 public sealed class JobRunner(ClusterServices services)
 {
@@ -115,7 +116,7 @@ public sealed class JobRunner(ClusterServices services)
                         _ = succeeded ? _scheduleRuns++ : _scheduleFailures++
                     )
                 );
-            if (jobs.Polling.IsCompleted)
+            if (jobs.Polling.IsCompleted && jobs.WhileEmpty is not { IsQuiet: true })
             {
                 jobs.PollBegan = Context.Time.GetTimestamp();
                 jobs.Polling = TryAsync($"the jobs of pool {pool.Name}", () => PollAsync(pool, jobs));
@@ -133,7 +134,10 @@ public sealed class JobRunner(ClusterServices services)
     private async Task PollAsync(PoolInfo pool, PoolJobs jobs)
     {
         var table = new JobTable(Context.Client, pool.Id);
-        jobs.Note(await table.ReadActiveAsync(Stopping), Context);
+        var watch = new ObjectWatch();
+        List<StoredJob> active = await table.ReadActiveAsync(Stopping, watch);
+        jobs.WhileEmpty = active.Count == 0 ? watch : null;
+        jobs.Note(active, Context);
         TakeJobs();
         if (jobs.LastExpiry is not { } last || Context.Time.GetElapsedTime(last) >= s_betweenExpiries)
         {
@@ -267,6 +271,9 @@ public sealed class JobRunner(ClusterServices services)
         public Dictionary<string, long> LastStarts { get; } = [];
 
         public Task Polling { get; set; } = Task.CompletedTask;
+
+        /// <summary>The last poll's watch, unless it has found jobs: a runner's death writes nothing.</summary>
+        public ObjectWatch? WhileEmpty { get; set; }
 
         public long PollBegan { get; set; }
 

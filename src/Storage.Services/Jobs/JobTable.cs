@@ -52,9 +52,9 @@ internal sealed class JobTable(IObjectClient client, long pool)
         (await _records.ListAsync($"{ActiveKeys}{tenant}/", cancellation, most)).Count;
 
     /// <summary>Reads all unfinished jobs.</summary>
-    public async ValueTask<List<StoredJob>> ReadActiveAsync(CancellationToken cancellation)
+    public async ValueTask<List<StoredJob>> ReadActiveAsync(CancellationToken cancellation, ObjectWatch? watch = null)
     {
-        List<(string Key, string Id)> index = await ListIndexAsync(ActiveKeys, "", int.MaxValue, cancellation);
+        List<(string Key, string Id)> index = await ListIndexAsync(ActiveKeys, "", int.MaxValue, cancellation, watch);
         List<StoredJob> jobs = await ReadAsync(index.Select(entry => entry.Id).Distinct(), cancellation);
         jobs.RemoveAll(job => job.Job.Done);
         await UnlinkOthersAsync(index, jobs, cancellation);
@@ -66,13 +66,14 @@ internal sealed class JobTable(IObjectClient client, long pool)
         string prefix,
         string after,
         int most,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        ObjectWatch? watch = null
     )
     {
         bool endsWithId = prefix.StartsWith(TenantKeys, StringComparison.Ordinal);
         return
         [
-            .. (await _records.ListAsync(prefix, cancellation, most, after)).Select(entry =>
+            .. (await _records.ListAsync(prefix, cancellation, most, after, watch)).Select(entry =>
                 (entry.Key, endsWithId ? LastPartOf(entry.Key) : Encoding.UTF8.GetString(entry.Value))
             ),
         ];

@@ -1,3 +1,4 @@
+using Storage.Client;
 using Storage.Cluster;
 
 namespace Storage.Services;
@@ -9,14 +10,27 @@ namespace Storage.Services;
 internal sealed class ScheduleRunner(ClusterServices services, Action<string> log, Action<bool> count)
 {
     private readonly Dictionary<string, Task> _running = [];
+    private (long Time, ObjectWatch? Watch) _firstDue;
     private bool _hasTrouble;
 
     private ServiceContext Context => services.Context;
 
-    /// <summary>Acts until nothing is due. If nothing is, this costs one read.</summary>
+    /// <summary>Acts until nothing is due. If nothing is, this costs one read, or none while the watch is quiet.
+    /// </summary>
     public async Task CatchUpAsync(PoolInfo pool, CancellationToken cancellation)
     {
         var table = new ScheduleTable(Context.Client, pool.Id);
+        if (_firstDue.Watch is not { IsQuiet: true })
+        {
+            var watch = new ObjectWatch();
+            _firstDue = (await table.ReadFirstDueAsync(watch, cancellation), watch);
+        }
+
+        if (Context.Time.GetUtcNow().ToUnixTimeMilliseconds() < _firstDue.Time)
+        {
+            return;
+        }
+
         int most = Context.Schedules.MostRunning;
         for (_hasTrouble = false; !_hasTrouble; )
         {

@@ -53,6 +53,13 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
     public ValueTask<List<StoredSchedule>> ReadDueAsync(DateTimeOffset by, int most, CancellationToken cancellation) =>
         ReadByTimeAsync(DueKeys, by.ToUnixTimeMilliseconds(), most, cancellation);
 
+    /// <summary>Reads from when <see cref="ReadDueAsync"/> has work, in milliseconds since 1970.</summary>
+    public async ValueTask<long> ReadFirstDueAsync(ObjectWatch watch, CancellationToken cancellation) =>
+        await _records.ListAsync(DueKeys, cancellation, most: 1, watch: watch) is not [var first] ? long.MaxValue
+        : long.TryParse(first.Key.Split('/')[1], NumberStyles.HexNumber, CultureInfo.InvariantCulture, out long time)
+            ? time
+        : 0;
+
     /// <summary>Reads the schedules whose runs have been failing for too long by a time.</summary>
     public ValueTask<List<StoredSchedule>> ReadFailingAsync(
         DateTimeOffset by,

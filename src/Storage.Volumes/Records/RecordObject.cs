@@ -54,12 +54,13 @@ public readonly struct RecordObject(IObjectClient client, long pool, string name
     }
 
     /// <summary>Reads the entries with a prefix that follow a key, in order. It returns fewer than wanted only at the
-    /// end.</summary>
+    /// end. A watch goes with the first read.</summary>
     public async ValueTask<List<(string Key, byte[] Value)>> ListAsync(
         string prefix,
         CancellationToken cancellation,
         int most = int.MaxValue,
-        string after = ""
+        string after = "",
+        ObjectWatch? watch = null
     )
     {
         var found = new List<(string, byte[])>();
@@ -72,7 +73,8 @@ public readonly struct RecordObject(IObjectClient client, long pool, string name
                 key: from,
                 value: Encoding.UTF8.GetBytes(prefix)
             );
-            using OperationResult result = await client.ExecuteAsync(pool, name, operation, cancellation);
+            var context = new OperationContext { Watch = found.Count == 0 ? watch : null };
+            using OperationResult result = await client.ExecuteAsync(pool, name, operation, context, cancellation);
             if (IsMissing(result))
             {
                 break;
