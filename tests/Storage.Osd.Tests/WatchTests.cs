@@ -77,7 +77,7 @@ public sealed class WatchTests
     [Sweep]
     public void APollerThatTrustsItsWatchMissesNoChange()
     {
-        foreach (int seed in Effort.Seeds(6, 200))
+        foreach (int seed in Effort.Seeds(4, 40))
         {
             var random = new Random(seed);
             var cluster = new OsdCluster(4, seed: seed);

@@ -81,7 +81,8 @@ public sealed class IdleGatewayTests
             }
 
             await world.PauseAsync(s_usual.Patience + (2 * s_prompt));
-            Assert.Equal(JobStates.Succeeded, Assert.Single(await world.ListAsync()).State);
+            Assert.Contains(world.Log, line => line.StartsWith("taking over", StringComparison.Ordinal));
+            Assert.Equal(JobStates.Failed, Assert.Single(await world.ListAsync()).State); // it had not begun
         });
     }
 }
