@@ -1,6 +1,6 @@
 using Storage.Cli.Commands;
 
-using StartupProfile? profile = StartupProfile.Start(args);
+using StartupProfile? profile = NativeCommand.IsRunning ? null : StartupProfile.Start(args);
 
 // An async Main would be one more state machine to compile, before the profile can help.
 return StorageCommand.RunAsync(args, profile).GetAwaiter().GetResult();

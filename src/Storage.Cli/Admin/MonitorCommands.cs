@@ -17,11 +17,11 @@ internal static class MonitorCommands
             "Monitors: state, and the daemon itself.",
             Status(),
             Dump(),
-            Add(),
-            Remove(),
-            Nodes.RecoveryCommands.Rebuild(),
-            MonitorDaemonVerbs.Mkfs(),
-            MonitorDaemonVerbs.Run()
+            NativeCommand.IsRunning ? null : Add(),
+            NativeCommand.IsRunning ? null : Remove(),
+            NativeCommand.IsRunning ? null : Nodes.RecoveryCommands.Rebuild(),
+            NativeCommand.IsRunning ? null : MonitorDaemonVerbs.Mkfs(),
+            NativeCommand.IsRunning ? null : MonitorDaemonVerbs.Run()
         );
 
     private static Verb Status() =>

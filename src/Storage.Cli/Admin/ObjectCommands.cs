@@ -15,12 +15,12 @@ internal static class ObjectCommands
         StorageCommand.Group(
             "object",
             "Objects of a pool, one by one.",
-            Put(),
-            Get(),
+            NativeCommand.IsRunning ? null : Put(),
+            NativeCommand.IsRunning ? null : Get(),
             Remove(),
             List(),
             Stat(),
-            Bench()
+            NativeCommand.IsRunning ? null : Bench()
         );
 
     private static Option<string> Pool() => new("--pool", "-p") { Description = "The pool.", Required = true };

@@ -27,14 +27,14 @@ internal static class OsdCommands
             Usage(),
             OsdPerf.Build(),
             OsdMaintenance.Identify(),
-            OsdDiskCommands.Add(),
-            OsdDiskCommands.Replace(),
-            OsdDiskCommands.ReplaceFast(),
-            OsdDiskCommands.Remove(),
-            OsdDiskCommands.Activate(),
-            OsdDiskCommands.Deactivate(),
-            OsdDiskCommands.Convert(),
-            RecoveryCommands.Unlock(),
+            NativeCommand.IsRunning ? null : OsdDiskCommands.Add(),
+            NativeCommand.IsRunning ? null : OsdDiskCommands.Replace(),
+            NativeCommand.IsRunning ? null : OsdDiskCommands.ReplaceFast(),
+            NativeCommand.IsRunning ? null : OsdDiskCommands.Remove(),
+            NativeCommand.IsRunning ? null : OsdDiskCommands.Activate(),
+            NativeCommand.IsRunning ? null : OsdDiskCommands.Deactivate(),
+            NativeCommand.IsRunning ? null : OsdDiskCommands.Convert(),
+            NativeCommand.IsRunning ? null : RecoveryCommands.Unlock(),
             Change(
                 "out",
                 "Takes OSDs out of data placement; their data moves elsewhere.",
@@ -85,8 +85,8 @@ internal static class OsdCommands
                     .. OsdMaintenance.CrushEdits(),
                 ]
             ),
-            OsdMkfs.Build(),
-            OsdRunVerb.Run()
+            NativeCommand.IsRunning ? null : OsdMkfs.Build(),
+            NativeCommand.IsRunning ? null : OsdRunVerb.Run()
         );
 
     private static Argument<string> OsdArgument() => new("OSD") { Description = "An OSD, as 3 or osd.3." };

@@ -27,10 +27,10 @@ internal static class S3Commands
                 ),
                 .. S3AccountCommands.Build(),
                 S3BucketCommands.Build(),
-                S3ImportCommand.Build(),
-                S3RemoteCommands.Build(),
-                S3DaemonVerbs.Mkfs(),
-                S3DaemonVerbs.Run(),
+                NativeCommand.IsRunning ? null : S3ImportCommand.Build(),
+                NativeCommand.IsRunning ? null : S3RemoteCommands.Build(),
+                NativeCommand.IsRunning ? null : S3DaemonVerbs.Mkfs(),
+                NativeCommand.IsRunning ? null : S3DaemonVerbs.Run(),
             ]
         );
 

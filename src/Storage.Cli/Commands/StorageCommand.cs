@@ -18,72 +18,88 @@ namespace Storage.Cli.Commands;
 internal static class StorageCommand
 {
     // In the order of the help.
-    private static readonly (string Name, Func<Command> Build)[] s_commands =
+    private static readonly (string Name, Func<Command>? Build)[] s_commands =
     [
         ("status", StatusCommands.Status),
         ("health", StatusCommands.Health),
         ("log", StatusCommands.Log),
         ("audit", AuditCommands.Build),
-        ("notify", NotifyCommands.Build),
-        ("rehearse", RehearseCommand.Build),
+        ("notify", NativeCommand.IsRunning ? null : NotifyCommands.Build),
+        ("rehearse", NativeCommand.IsRunning ? null : RehearseCommand.Build),
         ("df", SpaceCommands.Build),
         ("target", Targets.TargetCommands.Build),
         ("job", Jobs.JobCommands.Build),
         ("schedule", Jobs.ScheduleCommands.Build),
-        ("mirror", MirrorCommands.Build),
+        ("mirror", NativeCommand.IsRunning ? null : MirrorCommands.Build),
         ("prove", ProveCommands.Build),
-        ("lost", LossCommands.Build),
+        ("lost", NativeCommand.IsRunning ? null : LossCommands.Build),
         ("ops", OperationCommands.Build),
         ("usage", UsageCommand.Build),
-        ("monitoring", MonitoringCommands.Monitoring),
-        ("dashboard", MonitoringCommands.Dashboard),
+        ("monitoring", NativeCommand.IsRunning ? null : MonitoringCommands.Monitoring),
+        ("dashboard", NativeCommand.IsRunning ? null : MonitoringCommands.Dashboard),
         ("mon", MonitorCommands.Build),
         ("osd", OsdCommands.Build),
         ("gateway", GatewayCommands.Build),
         ("pool", PoolCommands.Build),
         ("pg", PgCommands.Build),
-        ("crush", CrushCommands.Build),
+        ("crush", NativeCommand.IsRunning ? null : CrushCommands.Build),
         ("balancer", BalancerCommands.Build),
         ("config", ConfigCommands.Build),
         ("object", ObjectCommands.Build),
         ("volume", VolumeCommands.Build),
-        ("mapper", VolumeMapCommands.MapperGroup),
-        ("csi", Kubernetes.CsiCommands.Build),
-        ("nbd", NbdVerbs.Build),
+        ("mapper", NativeCommand.IsRunning ? null : VolumeMapCommands.MapperGroup),
+        ("csi", NativeCommand.IsRunning ? null : Kubernetes.CsiCommands.Build),
+        ("nbd", NativeCommand.IsRunning ? null : NbdVerbs.Build),
         ("s3", S3Commands.Build),
-        ("incident", IncidentCommands.Build),
-        ("simulate", SimulateCommand.Build),
-        ("store", StoreCommands.Build),
+        ("incident", NativeCommand.IsRunning ? null : IncidentCommands.Build),
+        ("simulate", NativeCommand.IsRunning ? null : SimulateCommand.Build),
+        ("store", NativeCommand.IsRunning ? null : StoreCommands.Build),
         ("endpoints", LocalCommands.Endpoints),
         ("daemons", LocalCommands.Daemons),
-        ("daemon", LocalCommands.Daemon),
-        ("cluster", LocalCommands.Cluster),
-        ("join", NodeCommands.Join),
-        ("node", NodeCommands.Node),
+        ("daemon", NativeCommand.IsRunning ? null : LocalCommands.Daemon),
+        ("cluster", NativeCommand.IsRunning ? null : LocalCommands.Cluster),
+        ("join", NativeCommand.IsRunning ? null : NodeCommands.Join),
+        ("node", NativeCommand.IsRunning ? null : NodeCommands.Node),
         ("token", TokenCommands.Build),
         ("auth", AuthCommands.Build),
-        ("authority", AuthorityCommands.Build),
-        ("disk", DiskCommands.Build),
-        ("upgrade", UpgradeCommands.Build),
-        ("man-page", ManualPage.Build),
-        ("fault", FaultCommands.Build),
+        ("authority", NativeCommand.IsRunning ? null : AuthorityCommands.Build),
+        ("disk", NativeCommand.IsRunning ? null : DiskCommands.Build),
+        ("upgrade", NativeCommand.IsRunning ? null : UpgradeCommands.Build),
+        ("man-page", NativeCommand.IsRunning ? null : ManualPage.Build),
+        ("fault", NativeCommand.IsRunning ? null : FaultCommands.Build),
     ];
 
-    public static async Task<int> RunAsync(string[] arguments, StartupProfile? profile)
+    // A name may begin with @.
+    private static readonly ParserConfiguration s_parsing = new() { ResponseFileTokenReplacer = null };
+
+    public static Task<int> RunAsync(string[] arguments, StartupProfile? profile)
     {
+        if (NativeCommand.IsRunning)
+        {
+            string[] words = RbdWords.Translate(arguments);
+            ParseResult parsed = Build(words.Contains).Parse(words, s_parsing);
+            return NativeCommand.CanRun(parsed)
+                ? InvokeAsync(parsed, profile)
+                : Task.FromResult(NativeCommand.HandOver(arguments));
+        }
+
         // crushtool's options belong to crushtool's parser, and offline work needs no cluster.
         if (CrushOffline.Matches(arguments))
         {
-            return CrushOffline.Run(arguments);
+            return Task.FromResult(CrushOffline.Run(arguments));
         }
 
         // A mounted disk waits for this server, so it starts without building the other commands.
         if (arguments is ["mapper", "serve", ['/', ..] folder])
         {
-            return await MappedVolumes.Servers.MapServer.RunAsync(folder).ConfigureAwait(false);
+            return MappedVolumes.Servers.MapServer.RunAsync(folder);
         }
 
-        ParseResult parsed = Parse(RbdWords.Translate(arguments));
+        return InvokeAsync(Parse(RbdWords.Translate(arguments)), profile);
+    }
+
+    private static async Task<int> InvokeAsync(ParseResult parsed, StartupProfile? profile)
+    {
         if (UsageErrors.Report(parsed))
         {
             return Verb.Failure;
@@ -113,21 +129,20 @@ internal static class StorageCommand
     /// long as the runtime's start. The list of commands and advice about mistakes need them all.</summary>
     public static ParseResult Parse(IReadOnlyList<string> words)
     {
-        var configuration = new ParserConfiguration { ResponseFileTokenReplacer = null }; // a name may begin with @
-        ParseResult parsed = Build(words.Contains).Parse(words, configuration);
+        ParseResult parsed = Build(words.Contains).Parse(words, s_parsing);
         return parsed.CommandResult.Command is Verb && (parsed.Errors.Count == 0 || parsed.Action is HelpWithExamples)
             ? parsed
-            : Build().Parse(words, configuration);
+            : Build().Parse(words, s_parsing);
     }
 
     /// <summary>Builds all commands.</summary>
     public static RootCommand Build() => Build(_ => true);
 
-    /// <summary>A command that only holds others.</summary>
-    public static Command Group(string name, string description, params Command[] commands)
+    /// <summary>A command that only holds others. Null stands for one that the native command lacks.</summary>
+    public static Command Group(string name, string description, params Command?[] commands)
     {
         var group = new Command(name, description);
-        foreach (Command command in commands)
+        foreach (Command command in commands.OfType<Command>())
         {
             group.Add(command);
         }
@@ -144,9 +159,9 @@ internal static class StorageCommand
             CommonOptions.Data,
             CommonOptions.Json,
         };
-        foreach ((string name, Func<Command> build) in s_commands)
+        foreach ((string name, Func<Command>? build) in s_commands)
         {
-            if (isWanted(name))
+            if (build is not null && isWanted(name))
             {
                 root.Add(build());
             }

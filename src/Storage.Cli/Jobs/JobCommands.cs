@@ -17,7 +17,7 @@ internal static class JobCommands
             List(),
             Info(),
             Watch(),
-            Cancel()
+            NativeCommand.IsRunning ? null : Cancel() // it may run the rest of the job itself
         );
 
     /// <summary>The option that narrows a list to a pool or a namespace.</summary>

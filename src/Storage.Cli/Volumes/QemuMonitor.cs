@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Net.Sockets;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 
@@ -123,7 +124,7 @@ internal sealed class QemuMonitor : IDisposable
             question["arguments"] = arguments;
         }
 
-        await _stream!.WriteAsync(JsonSerializer.SerializeToUtf8Bytes(question), cancellation).ConfigureAwait(false);
+        await _stream!.WriteAsync(Encoding.UTF8.GetBytes(question.ToJsonString()), cancellation).ConfigureAwait(false);
         while (true)
         {
             JsonObject answer = await ReadAsync(cancellation).ConfigureAwait(false);

@@ -20,8 +20,8 @@ internal static class VolumeGroupCommands
             Remove(),
             List(),
             TakeSnapshot(),
-            RollBack(),
-            BackupJobCommands.OfGroup(Name())
+            NativeCommand.IsRunning ? null : RollBack(),
+            NativeCommand.IsRunning ? null : BackupJobCommands.OfGroup(Name())
         );
 
     private static Argument<string> Name() =>

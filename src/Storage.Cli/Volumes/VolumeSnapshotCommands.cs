@@ -17,7 +17,7 @@ internal static class VolumeSnapshotCommands
             Create(),
             List(),
             Remove(),
-            VolumeJobCommands.RollBack()
+            NativeCommand.IsRunning ? null : VolumeJobCommands.RollBack()
         );
 
     private static Argument<string> Name() =>

@@ -311,7 +311,7 @@ public sealed class LuksHeader
             long offset = FindRoom(length);
             string name = Text(Enumerable.Range(0, MostSlots).Except(Slots).First());
             LuksJson.Entries(json, "keyslots")[name] = added.Describe(offset, length);
-            LuksJson.List(DigestOf(json), "keyslots").Add(name);
+            LuksJson.List(DigestOf(json), "keyslots").Add((JsonNode)name);
             before.Add((offset, added.Content));
         }
 
