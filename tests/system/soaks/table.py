@@ -14,7 +14,7 @@ SMALL_GUEST = [*QEMU, *QEMU_IO, program("apt-get", "run it on Debian, whose kern
 LINUX_GUEST = [root(), *QEMU, *debian("debootstrap", "socat")]
 S3_CLIENTS = [*debian("aws:awscli", "rclone", "restic"), BOTO3]
 HOSTS = [root(), LOOP, FUSE, BOTO3, *QEMU_IO, *debian("ip:iproute2", "nft:nftables", "sfdisk:fdisk")]
-PACKAGING = debian("dpkg-deb:dpkg", "strip:binutils")
+PACKAGING = debian("dpkg-deb:dpkg", "strip:binutils", "gcc")
 SIGNING = debian("gpg:gnupg", "apt-ftparchive:apt-utils")
 (ARM_BINUTILS,) = debian("aarch64-linux-gnu-strip:binutils-aarch64-linux-gnu")
 
@@ -191,14 +191,14 @@ def soaks(seed: int) -> list[Soak]:
             "[disks|boot]",
             "A node with encrypted disks, in a Linux guest, gets other disks, and loses its power and its monitor. Or "
             "it boots under systemd, and a disk hangs.",
-            [Run(20, [part], label=part) for part in ("disks", "boot")],
+            [Run(20, ["disks"], label="disks"), Run(30, ["boot"], label="boot")],
             [*LINUX_GUEST, *PACKAGING, disk(5)],
         ),
         Soak(
             "packages",
             "",
             "Builds .deb and .rpm for both processors, and tries their signed repository with apt, dnf and rpm.",
-            [Run(10)],
+            [Run(25)],
             [
                 *HOSTS,
                 *PACKAGING,
@@ -207,6 +207,13 @@ def soaks(seed: int) -> list[Soak]:
                 *debian("rpmbuild:rpm", "createrepo_c:createrepo-c", "dnf", "lintian"),
                 disk(4),
             ],
+        ),
+        Soak(
+            "native-command",
+            "",
+            "Compares a package's native command with its full program on a real cluster.",
+            [Run(25)],
+            [*PACKAGING, disk(5)],
         ),
         Soak(
             "arm64",
@@ -241,7 +248,7 @@ def soaks(seed: int) -> list[Soak]:
             "kubernetes",
             "[STEP…]",
             "Runs the CSI driver with a real control plane, kubelet and sidecars.",
-            [Run(15)],
+            [Run(25)],
             [
                 root(),
                 LOOP,
@@ -290,7 +297,7 @@ def soaks(seed: int) -> list[Soak]:
             "hosts",
             "[-k NAME]",
             "Installs packages on four hosts, and tries joins, cuts, disks, upgrades, upkeep, Ansible and systemd.",
-            [Run(50)],
+            [Run(70)],
             [
                 *SIGNING,
                 *debian("ansible-playbook:ansible-core"),
@@ -307,7 +314,7 @@ def soaks(seed: int) -> list[Soak]:
             "manual",
             "[-k NAME]",
             "Runs the manual's first pages as they are written, on four machines.",
-            [Run(7)],
+            [Run(17)],
             [root(), LOOP, *PACKAGING, *QEMU_IO, *debian("ip:iproute2", "sfdisk:fdisk", "aws:awscli"), disk(10)],
         ),
         Soak(
