@@ -77,13 +77,7 @@ public static class MetadataFetching
         long before = fetcher.Fetches;
         for (int i = 0; i < steps.Length && fetcher.Fetches - before < MostPerRound; i++)
         {
-            // Every step fetches its object's attributes, and nearly every write ends by setting the version.
-            bool isFetched =
-                i > 0
-                && steps[i].Code == TransactionCode.SetAttribute
-                && ReferenceEquals(steps[i].Object, steps[i - 1].Object)
-                && steps[i].Collection == steps[i - 1].Collection;
-            if (!isFetched && steps[i].Object is { } id)
+            if (steps[i].Object is { } id)
             {
                 FetchStep(fetcher, in steps[i], id, wait);
             }
