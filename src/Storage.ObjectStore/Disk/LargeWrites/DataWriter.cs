@@ -37,7 +37,14 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
     /// <param name="runs">Where they go.</param>
     /// <param name="data">All blocks as they are, page-aligned.</param>
     /// <param name="packed">What goes to the runs that are blobs; null if none is.</param>
-    public void Write(JournalBatch batch, ReadOnlySpan<DirectRun> runs, BufferSegment data, PageBuffer? packed)
+    /// <param name="isSideWrite">See <see cref="JournalBatch.PendingSideWrites"/>.</param>
+    public void Write(
+        JournalBatch batch,
+        ReadOnlySpan<DirectRun> runs,
+        BufferSegment data,
+        PageBuffer? packed,
+        bool isSideWrite = false
+    )
     {
         int at = 0;
         for (int r = 0; r < runs.Length; r++)
@@ -46,7 +53,7 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
             if (run.Blob is null)
             {
                 int bytes = (int)run.Count * BlockSize;
-                Write(batch, run.Start, data.Slice(at, bytes), isSideWrite: false);
+                Write(batch, run.Start, data.Slice(at, bytes), isSideWrite);
                 at += bytes;
                 continue;
             }
@@ -66,12 +73,11 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
                 r++;
             }
 
-            Write(batch, run.Start, packed!.Slice(run.PackedAt, (int)count * BlockSize), isSideWrite: false);
+            Write(batch, run.Start, packed!.Slice(run.PackedAt, (int)count * BlockSize), isSideWrite);
         }
     }
 
-    /// <summary>Starts the write of whole blocks to the units from one on.</summary>
-    public void Write(JournalBatch batch, long start, BufferSegment data, bool isSideWrite)
+    private void Write(JournalBatch batch, long start, BufferSegment data, bool isSideWrite)
     {
         DirectCompletion io = _pool.TryPop(out DirectCompletion? pooled) ? pooled : new DirectCompletion(this);
         data.Buffer!.Retain();

@@ -60,13 +60,7 @@ internal sealed class GatheredWrites(DataWriter writer, BufferPool pool, bool ar
             return;
         }
 
-        int at = 0;
-        foreach (DirectRun run in _runs)
-        {
-            writer.Write(_batch!, run.Start, _buffer.Slice(at, (int)run.Count * BlockSize), areSideWrites);
-            at += (int)run.Count * BlockSize;
-        }
-
+        writer.Write(_batch!, CollectionsMarshal.AsSpan(_runs), _buffer.Slice(0, _length), null, areSideWrites);
         Forget();
     }
 

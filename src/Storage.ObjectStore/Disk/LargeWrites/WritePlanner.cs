@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Storage.Coding;
 using Storage.Reactor;
 using Storage.Wire;
