@@ -117,7 +117,7 @@ public sealed class VolumeSession : IDisposable
     internal bool WasAskedToReconnect { get; private set; }
 
     /// <summary>The connection is gone, though some of its requests may not have ended.</summary>
-    internal bool HasHungUp { get; private set; }
+    public bool HasHungUp { get; private set; }
 
     /// <summary>The attachments no longer let the client in, so there is no use in waiting for it.</summary>
     internal bool IsDetached => _byAttachments == Access.None;
@@ -190,6 +190,17 @@ public sealed class VolumeSession : IDisposable
         Allowed == Access.All && Volume is ComparingVolume comparing
             ? comparing.CompareAndWriteAsync(offset, expected, data, cancellation)
             : new((ResultCode.NotPermitted, 0));
+
+    /// <summary>Runs a request so that no other gateway writes from its start to its end, unless it has fenced this
+    /// one. For rare requests only: a stream of them would keep the volume's lock for ever.</summary>
+    /// <returns>The request's outcome, or why the lock cannot be had.</returns>
+    public async ValueTask<ResultCode> KeepLockThroughAsync(Func<ValueTask<ResultCode>> request)
+    {
+        await Listing;
+        return IsReadOnly || HasEnded ? ResultCode.NotPermitted
+            : _open?.Volume.Lock is { } exclusive ? await exclusive.KeepThroughAsync(request)
+            : await request();
+    }
 
     /// <summary>Waits until every write that has completed is durable.</summary>
     public ValueTask<ResultCode> FlushAsync() => Volume.FlushAsync();

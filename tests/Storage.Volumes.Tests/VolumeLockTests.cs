@@ -67,6 +67,28 @@ public sealed class VolumeLockTests
         });
 
     [Fact]
+    public void ALockThatIsKeptThroughARequestStillGivesPinsAndIsHandedOverAfterwards() =>
+        Run(async store =>
+        {
+            Volume first = await store.OpenAsync(s_disk, "a");
+            Volume second = await NewStore().OpenAsync(s_disk, "b");
+            Task<ResultCode>? newer = null;
+            ResultCode older = await first.Lock!.KeepThroughAsync(async () =>
+            {
+                newer = WriteNewerAsync();
+                await Task.Delay(TimeSpan.FromMinutes(2), _cluster.Loop.TimeProvider);
+                Assert.Equal(ResultCode.Ok, await first.Lock.Pins.PinAsync()); // as for a part of an encrypted sector
+                first.Lock.Pins.Unpin();
+                return await WriteAsync(first, 1);
+            });
+            Assert.Equal((ResultCode.Ok, ResultCode.Ok), (older, await newer!));
+            Assert.Equal(2, await ReadAsync(first));
+            Assert.Empty(_cluster.Monitor.Map.Blocklist);
+
+            async Task<ResultCode> WriteNewerAsync() => await WriteAsync(second, 2);
+        });
+
+    [Fact]
     public void ManyWritersShareTheLockAndNoneStarves() =>
         Run(async store =>
         {

@@ -23,7 +23,7 @@ internal sealed class VhostConnection : IDisposable
     private readonly DescriptorSocket _socket;
     private readonly VirtioDisk _disk;
     private DescriptorSocket? _toHypervisor;
-    private ShutOutMark? _shutOut;
+    private InflightArea? _area;
     private ILoopTimer? _retirement;
     private VirtioFeatures _features;
     private long? _toldSize;
@@ -75,7 +75,7 @@ internal sealed class VhostConnection : IDisposable
             _isClosed = true;
             _retirement?.Cancel();
             _disk.Dispose();
-            _shutOut?.Dispose();
+            _area?.Dispose();
             _toHypervisor?.Dispose();
             _socket.Dispose();
         }
@@ -133,6 +133,7 @@ internal sealed class VhostConnection : IDisposable
                 Reply(message, GuestMemory.MostRegions);
                 break;
             case VhostRequest.GetConfig:
+                _disk.Leftovers.IsHypervisorNew |= _area is null; // QEMU does not ask this when it connects again
                 Reply(message, await ReadConfigAsync(message));
                 break;
             case VhostRequest.GetInflightFd:
@@ -299,14 +300,15 @@ internal sealed class VhostConnection : IDisposable
     {
         Require(!_disk.Queues.Any(queue => queue.IsStarted), "the in-flight area was changed while in use");
         Require(
-            message.UInt64At(0) == ShutOutMark.Length && message.UInt64At(8) == 0,
+            message.UInt64At(0) == InflightArea.Length && message.UInt64At(8) == 0,
             "the in-flight area is not one of this server's"
         );
-        _shutOut?.Dispose();
-        _shutOut = new ShutOutMark(message.Map(lengthField: 0, offsetField: 8));
-        if (_shutOut.IsSet && !_disk.Volume.IsShutOut)
+        _area?.Dispose();
+        _area = new InflightArea(message.Map(lengthField: 0, offsetField: 8));
+        _disk.Leftovers.Area = _area;
+        if (_area.IsShutOut && !_disk.Volume.IsShutOut)
         {
-            _disk.Volume.ShutOut("it was fenced or detached before the gateway restarted");
+            _disk.Volume.ShutOut("it was fenced, detached or superseded before the gateway restarted");
         }
 
         RememberShutOut();
@@ -316,7 +318,7 @@ internal sealed class VhostConnection : IDisposable
     {
         if (_disk.Volume.IsShutOut && !_isClosed)
         {
-            _shutOut?.Set();
+            _area?.IsShutOut = true;
         }
     }
 
@@ -325,8 +327,8 @@ internal sealed class VhostConnection : IDisposable
     {
         int queues = (ushort)message.UInt32At(16);
         Require(queues is > 0 and <= VirtioBlock.MostQueues, $"a disk cannot have {queues} queues");
-        using SafeFileHandle file = SharedMemory.CreateFile(ShutOutMark.Length);
-        Reply(message, [.. BitConverter.GetBytes(ShutOutMark.Length), .. new byte[8], .. message.Body[16..]], file);
+        using SafeFileHandle file = SharedMemory.CreateFile(InflightArea.Length);
+        Reply(message, [.. BitConverter.GetBytes(InflightArea.Length), .. new byte[8], .. message.Body[16..]], file);
     }
 
     private void Reply(VhostMessage message, ulong value) => Reply(message, BitConverter.GetBytes(value));

@@ -20,4 +20,7 @@ public sealed record VhostOptions(string Folder)
 
     /// <summary>Takes what deserves a warning in the log; called on any loop, as often as guests cause it.</summary>
     public Action<string> Warn { get; init; } = static _ => { };
+
+    /// <summary>How often a guest's requests make the gateway look for hypervisors that share the volume.</summary>
+    internal TimeSpan LookForOthers { get; init; } = TimeSpan.FromSeconds(5);
 }

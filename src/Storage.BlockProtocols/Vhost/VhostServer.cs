@@ -104,7 +104,7 @@ public sealed class VhostServer : IVhostSockets, IDisposable
         Task<bool[]> others = _loops.AskOthersAsync(other => other.DrainAsync(patience));
         if (!await _first.DrainAsync(patience) | (await others).Contains(false))
         {
-            _first.Options.Warn("vhost guests have unanswered requests: migrate none before this gateway runs again");
+            _first.Options.Warn("vhost guests have unanswered requests, which their next gateway will repeat");
         }
 
         Dispose();

@@ -13,6 +13,7 @@ internal sealed class LockPins(VolumeLock exclusive)
 {
     private readonly Queue<TaskCompletionSource<ResultCode>> _waiting = new();
     private int _count;
+    private int _requests; // pinned as a whole; their layers may need further pins to end
 
     // The tenure that is about to end. It gets no new pins, or a busy guest would keep the lock for ever.
     private int _closedTenure;
@@ -52,12 +53,34 @@ internal sealed class LockPins(VolumeLock exclusive)
         }
     }
 
+    /// <summary>Keeps the lock through a whole request. A stream of these would keep it for ever.</summary>
+    /// <returns>The request's outcome, or why the lock cannot be had.</returns>
+    public async ValueTask<ResultCode> KeepThroughAsync(Func<ValueTask<ResultCode>> request)
+    {
+        if (await PinAsync() is not ResultCode.Ok and var refusal)
+        {
+            return refusal;
+        }
+
+        _requests++;
+        _closedTenure = 0; // the lock may have been asked for since the pin was given
+        try
+        {
+            return await request();
+        }
+        finally
+        {
+            _requests--;
+            Unpin();
+        }
+    }
+
     /// <summary>Another gateway wants the lock.</summary>
     /// <param name="isLeaseIdle">False while requests of multipath hosts run, which may still need pins.</param>
     /// <returns>Whether the lock may be given up now.</returns>
     public bool TryYield(bool isLeaseIdle)
     {
-        _closedTenure = isLeaseIdle ? exclusive.Tenure : 0;
+        _closedTenure = isLeaseIdle && _requests == 0 ? exclusive.Tenure : 0;
         OnLockChanged(ResultCode.Ok);
         return isLeaseIdle && _count == 0;
     }

@@ -169,6 +169,11 @@ public sealed class VolumeLock
         }
     }
 
+    /// <inheritdoc cref="LockPins.KeepThroughAsync"/>
+    [Experimental(NoPromise.Id)]
+    public ValueTask<ResultCode> KeepThroughAsync(Func<ValueTask<ResultCode>> request) =>
+        Pins.KeepThroughAsync(request);
+
     /// <summary>An OSD has refused a write because its owner is fenced.</summary>
     internal void OnFenced() => Lose(ResultCode.Blocklisted, null);
 

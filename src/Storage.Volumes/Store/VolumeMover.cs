@@ -340,7 +340,7 @@ public sealed class VolumeMover(VolumeStore store)
         );
     }
 
-    // Limits, the cache, reservations, the marks of backups, and what users have noted.
+    // Limits, the cache, reservations, the marks of backups, the newest hypervisor, and what users have noted.
     private async ValueTask CopyNotesAsync(VolumeInfo from, VolumeInfo to, ulong owner, CancellationToken cancellation)
     {
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
@@ -349,9 +349,9 @@ public sealed class VolumeMover(VolumeStore store)
         VolumeHeaders.Put(operation, ReservationRecord.Attribute, from.PackedReservations.ToArray());
         VolumeHeaders.Put(operation, VolumeInfo.MovedFromAttribute, Encoding.UTF8.GetBytes(from.Place.ToString()));
         foreach (
-            (string key, byte[] value) in (await ReadAsync(VolumeMetadata.MetadataKeys)).Concat(
-                await ReadAsync(BackupMark.Keys)
-            )
+            (string key, byte[] value) in (await ReadAsync(VolumeMetadata.MetadataKeys))
+                .Concat(await ReadAsync(BackupMark.Keys))
+                .Concat(await ReadAsync(HypervisorRecord.Keys))
         )
         {
             if (operation.Count > NotesAtOnce)

@@ -90,6 +90,14 @@ internal sealed class VhostFrontEnd : IDisposable
         return DropInflightArea();
     }
 
+    /// <summary>What the server keeps in the in-flight area.</summary>
+    public byte[] ReadInflightArea()
+    {
+        byte[] bytes = new byte[_inflight!.Value.Length];
+        RandomAccess.Read(_inflight.Value.File, bytes, 0);
+        return bytes;
+    }
+
     /// <summary>As QEMU, which neither migrates nor saves that memory.</summary>
     public VhostFrontEnd DropInflightArea()
     {

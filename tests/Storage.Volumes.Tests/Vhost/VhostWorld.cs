@@ -29,6 +29,7 @@ internal sealed class VhostWorld : IDisposable
             HostNames = ["here"],
             Retry = TimeSpan.FromMilliseconds(10),
             Patience = TimeSpan.FromSeconds(patienceSeconds),
+            LookForOthers = TimeSpan.FromMilliseconds(1),
             Warn = Gateway.Warnings.Enqueue,
         };
         Server = Gateway.Run(() =>

@@ -38,6 +38,7 @@ internal sealed class VirtioDisk : IDisposable
         Volume.Opened += OnOpened;
         Volume.Changed += Schedule;
         Volume.Failed += AbandonRequests;
+        Leftovers = new LeftoverGuard(home, Volume);
     }
 
     /// <summary>Serving it has thrown an exception that no volume has taken on itself.</summary>
@@ -46,6 +47,8 @@ internal sealed class VirtioDisk : IDisposable
     public GuestMemory Memory { get; } = new();
 
     public FollowedVolume Volume { get; }
+
+    public LeftoverGuard Leftovers { get; }
 
     public bool IsReadOnly { get; }
 
@@ -184,6 +187,7 @@ internal sealed class VirtioDisk : IDisposable
     {
         _isClosed = true;
         _queues.ForEach(queue => queue.Dispose());
+        Leftovers.Area = null;
         Memory.Dispose();
         _memory.Close();
         _retry?.Cancel();

@@ -66,6 +66,11 @@ internal sealed class VirtioRequest
             _ => VolumeOperation.Other,
         };
 
+    /// <inheritdoc cref="VirtQueue.IsLeftover"/>
+    public bool IsLeftover { get; private set; }
+
+    private long Offset => (long)_sector * VirtioBlock.SectorSize;
+
     private bool IsChange => Operation is VolumeOperation.Write or VolumeOperation.Discard;
 
     /// <summary>Becomes a queue's next request, if there is one, without taking it.</summary>
@@ -103,8 +108,19 @@ internal sealed class VirtioRequest
     public void Start(VolumeSession? session, TimeSpan now)
     {
         (Session, Began, _isFlushing) = (session, now, _command == VirtioCommand.Flush);
+        IsLeftover = Queue.IsLeftover(Head);
+        _disk.Leftovers.OnStarting(this);
         Continue();
     }
+
+    /// <summary>Passes a write, a discard or zeroes to the session, once the request has been checked.</summary>
+    public ValueTask<ResultCode> ChangeVolume() =>
+        _command switch
+        {
+            VirtioCommand.Write => Write(Session!),
+            VirtioCommand.Discard => Session!.DiscardAsync(Offset, Length),
+            _ => Session!.ZeroAsync(Offset, Length, keepAllocated: !_mayUnmap),
+        };
 
     /// <summary>Writes the outcome to the guest's buffers.</summary>
     /// <returns>The bytes that were written; 0 if not even the status has a place.</returns>
@@ -172,31 +188,26 @@ internal sealed class VirtioRequest
         }
     }
 
-    private ValueTask<ResultCode> Issue()
-    {
-        long offset = (long)_sector * VirtioBlock.SectorSize;
-        return _command switch
+    private ValueTask<ResultCode> Issue() =>
+        _command switch
         {
             _ when _refusal != ResultCode.Ok => new(_refusal),
             _ when Session is null => new(ResultCode.IoError),
             _ when _isFlushing => Session.FlushAsync(),
             _ when Length == 0 => new(ResultCode.Ok),
-            _ when _sector > long.MaxValue / VirtioBlock.SectorSize || offset > Session.Size - Length => new(
+            _ when _sector > long.MaxValue / VirtioBlock.SectorSize || Offset > Session.Size - Length => new(
                 ResultCode.Invalid
             ),
-            VirtioCommand.Read => Session.ReadAsync(offset, (int)Length, _read),
-            VirtioCommand.Write => Write(Session, offset),
-            VirtioCommand.Discard => Session.DiscardAsync(offset, Length),
-            _ => Session.ZeroAsync(offset, Length, keepAllocated: !_mayUnmap),
+            VirtioCommand.Read => Session.ReadAsync(Offset, (int)Length, _read),
+            _ => _disk.Leftovers.RunAsync(this),
         };
-    }
 
     // The data is copied first. A guest that changes it meanwhile would otherwise make it differ from its checksum.
-    private ValueTask<ResultCode> Write(VolumeSession session, long offset)
+    private ValueTask<ResultCode> Write(VolumeSession session)
     {
         _payload = BufferPool.Shared.Rent((int)Length);
         BufferSegment data = _payload.Slice(0, (int)Length);
-        return _fromGuest.TryRead(data.Span) ? session.WriteAsync(offset, data) : new(ResultCode.Invalid);
+        return _fromGuest.TryRead(data.Span) ? session.WriteAsync(Offset, data) : new(ResultCode.Invalid);
     }
 
     private bool TryWriteData()

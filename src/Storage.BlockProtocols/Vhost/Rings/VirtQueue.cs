@@ -14,11 +14,12 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
     private readonly Queue<ushort> _repeated = []; // in flight, and to be started again before new ones
     private readonly List<ushort> _postponed = [];
     private SplitRing? _ring; // null while it is stopped or broken
-    private (bool IsInFlight, uint? Written)[] _requests = []; // by head; Written is null until it has ended
+    private Taken[] _requests = []; // by head
     private EventDescriptor? _kick;
     private EventDescriptor? _call;
     private bool _hasEventIndex;
     private int? _leftToTake; // null unless it is stopping
+    private int _leftovers; // offered before the start, and not taken yet
     private ushort _used;
     private ushort _notified;
 
@@ -73,9 +74,10 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
             return;
         }
 
-        (_requests, _hasEventIndex) = (new (bool, uint?)[Size], hasEventIndex);
+        (_requests, _hasEventIndex) = (new Taken[Size], hasEventIndex);
         _ring = new SplitRing(memory, Addresses, Size);
         NextAvailable = _used = _notified = _ring.UsedIndex;
+        _leftovers = Math.Min((ushort)(_ring.AvailableIndex - _used), Size);
         _call?.Signal(); // an earlier process may have died between an answer and its interrupt
     }
 
@@ -110,10 +112,19 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
         {
             _inFlight.Enqueue(head);
             _requests[head].IsInFlight = true;
+            if (_leftovers > 0)
+            {
+                _leftovers--;
+                _requests[head].IsLeftover = true;
+            }
+
             NextAvailable++;
             _leftToTake--;
         }
     }
+
+    /// <summary>Whether a request in flight was offered before the queue started.</summary>
+    public bool IsLeftover(ushort head) => _requests[head].IsLeftover;
 
     /// <summary>Gives a request back to the guest once all earlier ones have ended; <see cref="Interrupt"/> has to
     /// follow.</summary>
@@ -192,8 +203,8 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
     }
 
     /// <summary>Lets it become <see cref="IsIdle"/>.</summary>
-    /// <param name="takesOffered">Also serve what the ring holds now. The source of a migration starts its rings again
-    /// when its gateway restarts, and a write that was left there would then replace newer data.</param>
+    /// <param name="takesOffered">Also serve what the ring holds now. Otherwise both ends of a migration have
+    /// these requests, and the <see cref="LeftoverGuard"/> has to decide.</param>
     public void BeginToStop(bool takesOffered) =>
         _leftToTake = takesOffered && _ring is not null ? (ushort)(_ring.AvailableIndex - NextAvailable) : 0;
 
@@ -226,4 +237,7 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
         SplitRing.Require(count <= Size, "its ring offers more requests than it can hold");
         return count > 0;
     }
+
+    // Written is null until the request has ended.
+    private record struct Taken(bool IsInFlight, bool IsLeftover, uint? Written);
 }

@@ -1,0 +1,110 @@
+using Storage.Gateway;
+using Storage.Messaging;
+using Storage.Reactor;
+using Storage.Volumes;
+
+namespace Storage.Vhost;
+
+/// <summary>
+/// Guards the <i>leftovers</i>: the changes that a ring already holds when it starts. If a guest migrates while its
+/// gateway is down, the source keeps them too, and offers them when that gateway returns. So each hypervisor enters
+/// itself in the <see cref="HypervisorRecord"/> before its first change. Leftovers run only if no other hypervisor has
+/// done so since the guest was last seen to run in this one. Used on the loop.
+/// </summary>
+internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
+{
+    private TimeSpan _nextLook;
+
+    /// <summary>Null after the connection's end, and for a client that keeps no such memory.</summary>
+    public InflightArea? Area
+    {
+        get;
+        set
+        {
+            (field, _nextLook) = (value, TimeSpan.Zero);
+            if (value is { Hypervisor: 0 })
+            {
+                value.Hypervisor = home.Core.Store.NewNumber();
+            }
+        }
+    }
+
+    /// <summary>The hypervisor has started during this connection, so no guest can have left it unseen.</summary>
+    public bool IsHypervisorNew { get; set; }
+
+    /// <summary>A request shows that the guest runs here, unless it is a leftover. So a hypervisor that has come
+    /// meanwhile has another guest, with which this one shares the volume.</summary>
+    public void OnStarting(VirtioRequest request)
+    {
+        if (
+            request.Began >= _nextLook
+            && Area is { } area
+            && request is { IsLeftover: false, Session: { IsReadOnly: false } session }
+        )
+        {
+            _nextLook = request.Began + home.Options.LookForOthers;
+            LookAsync(area, session, request.Queue)
+                .Watch(failure => volume.Warn($"its header could not be read: {failure.Message}"));
+        }
+    }
+
+    /// <summary>Runs a write, a discard or zeroes, unless it would replace a later hypervisor's data.</summary>
+    public ValueTask<ResultCode> RunAsync(VirtioRequest change) =>
+        Area is not { } area || (area.HasArrived && !change.IsLeftover)
+            ? change.ChangeVolume()
+            : RunUnderLockAsync(change, area);
+
+    private async Task LookAsync(InflightArea area, VolumeSession session, VirtQueue queue)
+    {
+        HypervisorRecord record = await HypervisorRecord.ReadAsync(home.Core.Store.Client, session.Info);
+        if (Area == area && queue.IsStarted) // otherwise the answer may be from after a migration
+        {
+            area.NewestSeen = record.Newest;
+        }
+    }
+
+    // With the lock kept from the look until the change has ended, a later hypervisor's writes come after this one.
+    private ValueTask<ResultCode> RunUnderLockAsync(VirtioRequest change, InflightArea area) =>
+        change.Session!.KeepLockThroughAsync(() => LookAndRunAsync(change, change.Session, area));
+
+    // After a hang-up the hypervisor's memory is gone, or the next session repeats the request.
+    private async ValueTask<ResultCode> LookAndRunAsync(VirtioRequest change, VolumeSession session, InflightArea area)
+    {
+        if (change.IsLeftover)
+        {
+            HypervisorRecord record = await HypervisorRecord.ReadAsync(home.Core.Store.Client, session.Info);
+            if (!session.HasHungUp && IsSuperseded(area, record))
+            {
+                volume.ShutOut("another hypervisor has begun to write while this one's writes had no answer");
+            }
+        }
+
+        if (volume.IsShutOut || session.HasHungUp)
+        {
+            return ResultCode.IoError;
+        }
+
+        if (!area.HasArrived)
+        {
+            var arrival = new HypervisorRecord(area.Hypervisor, HasHadHeir: change.IsLeftover);
+            ResultCode result = await arrival.WriteAsync(home.Core.Store.Client, session.Info);
+            if (result != ResultCode.Ok || session.HasHungUp)
+            {
+                return session.HasHungUp ? ResultCode.IoError : result;
+            }
+
+            area.HasArrived = true;
+        }
+
+        return await change.ChangeVolume();
+    }
+
+    // An old hypervisor that no gateway has served is a destination, or has been one and has passed the guest on.
+    private bool IsSuperseded(InflightArea area, HypervisorRecord record) =>
+        record.Newest != area.Hypervisor
+        && (
+            area is { HasArrived: false, NewestSeen: 0 }
+                ? record.HasHadHeir && !IsHypervisorNew
+                : record.Newest != area.NewestSeen
+        );
+}
