@@ -106,6 +106,10 @@ public static class FormatLevel
     /// neither.</summary>
     public const byte S3Incarnations = SickDisks;
 
+    /// <summary>S3 accounts may have named policies, and keys that expire or have a policy; older gateways would fail
+    /// the requests of their holders.</summary>
+    public const byte S3NamedPolicies = SickDisks;
+
     /// <summary>Objects may have ranges that are lost; older OSDs would serve those as zeroes.</summary>
     public const byte LostRanges = SickDisks;
 

@@ -11,6 +11,7 @@ namespace Storage.S3.Tests;
 public sealed class IamPermissionTests(GatewayFixture gateway) : IClassFixture<GatewayFixture>
 {
     private const string Managed = "PolicyArn=arn:aws:iam::aws:policy/IAMReadOnlyAccess";
+    private const string Named = "PolicyArn=arn:aws:iam::ACCOUNT:policy/full";
     private const string Provider = "OpenIDConnectProviderArn=arn:aws:iam::ACCOUNT:oidc-provider/id.test";
     private const string Topic = "arn:aws:sns:us-east-1:ACCOUNT:t";
 
@@ -28,6 +29,16 @@ public sealed class IamPermissionTests(GatewayFixture gateway) : IClassFixture<G
         ["iam:RemoveUserFromGroup", "group/full", "GroupName=full", "UserName=full"],
         ["iam:ListGroupsForUser", "user/full", "UserName=full"],
         ["iam:GetAccountSummary", "*"],
+        ["iam:CreatePolicy", "policy/x/new", "PolicyName=new", "Path=/x/", "PolicyDocument=" + Policy(Everything)],
+        ["iam:GetPolicy", "policy/full", Named],
+        ["iam:ListPolicies", "*"],
+        ["iam:DeletePolicy", "policy/bare", "PolicyArn=arn:aws:iam::ACCOUNT:policy/bare"],
+        ["iam:CreatePolicyVersion", "policy/full", Named, "PolicyDocument=" + Policy(Everything)],
+        ["iam:GetPolicyVersion", "policy/full", Named, "VersionId=v2"],
+        ["iam:ListPolicyVersions", "policy/full", Named],
+        ["iam:SetDefaultPolicyVersion", "policy/full", Named, "VersionId=v2"],
+        ["iam:DeletePolicyVersion", "policy/full", Named, "VersionId=v2"],
+        ["iam:ListEntitiesForPolicy", "policy/full", Named],
         ["iam:CreateAccessKey", "user/full", "UserName=full"],
         ["iam:ListAccessKeys", "user/full", "UserName=full"],
         ["iam:UpdateAccessKey", "user/full", "UserName=full", "AccessKeyId=KEY", "Status=Inactive"],
@@ -144,6 +155,10 @@ public sealed class IamPermissionTests(GatewayFixture gateway) : IClassFixture<G
             await account.DoAsync($"iam:Attach{kind}Policy", kind + "Name=full", Managed);
         }
 
+        string document = "PolicyDocument=" + Policy(Everything);
+        await account.DoAsync("iam:CreatePolicy", "PolicyName=bare", document);
+        await account.DoAsync("iam:CreatePolicy", "PolicyName=full", document);
+        await account.DoAsync("iam:CreatePolicyVersion", "PolicyArn=" + account.Arn("policy/full"), document);
         await account.DoAsync("iam:CreateOpenIDConnectProvider", "Url=https://id.test");
         await account.DoAsync("sns:CreateTopic", "Name=t");
         return account.From(await account.DoAsync("iam:CreateAccessKey", "UserName=full")).Key;

@@ -496,6 +496,7 @@ internal sealed record KeyRecord : IVersioned
 [JsonSerializable(typeof(KeyRecord))]
 [JsonSerializable(typeof(EncryptionKeyRecord))]
 [JsonSerializable(typeof(Identity))]
+[JsonSerializable(typeof(NamedPolicy))]
 [JsonSerializable(typeof(SessionGrant))]
 [JsonSerializable(typeof(IdentityProvider))]
 [JsonSerializable(typeof(UsageRecord))]

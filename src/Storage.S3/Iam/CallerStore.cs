@@ -212,12 +212,12 @@ internal sealed class CallerStore(
         CancellationToken cancellation
     )
     {
-        List<PolicyDocument> policies = PoliciesOf(user);
+        List<PolicyDocument> policies = await PoliciesOfAsync(account, user, cancellation);
         foreach (string id in user.Groups)
         {
             if (await identities.FindByIdAsync(account, IdentityKind.Group, id, cancellation) is { } group)
             {
-                policies.AddRange(PoliciesOf(group));
+                policies.AddRange(await PoliciesOfAsync(account, group, cancellation));
             }
         }
 
@@ -233,7 +233,7 @@ internal sealed class CallerStore(
             return null;
         }
 
-        List<PolicyDocument> policies = PoliciesOf(role!);
+        List<PolicyDocument> policies = await PoliciesOfAsync(account, role!, cancellation);
         return new Caller(grant.Account)
         {
             Incarnation = incarnation,
@@ -298,9 +298,17 @@ internal sealed class CallerStore(
             ? await PoliciesWithGroupsAsync(Everybody, granted, cancellation)
             : [];
 
-    private static List<PolicyDocument> PoliciesOf(Identity identity) =>
+    private async ValueTask<List<PolicyDocument>> PoliciesOfAsync(
+        string account,
+        Identity identity,
+        CancellationToken cancellation
+    ) =>
         [
             .. identity.Policies.Values.Select(text => PolicyDocument.Parse(text, PolicyKind.Identity)),
-            .. identity.Attached.Select(ManagedPolicies.Find),
+            .. await Task.WhenAll(
+                identity.Attached.Select(arn =>
+                    identities.Policies.ReadAttachedAsync(account, arn, cancellation).AsTask()
+                )
+            ),
         ];
 }

@@ -13,6 +13,8 @@ internal static partial class IamAudit
         "RoleName",
         "PolicyName",
         "PolicyArn",
+        "VersionId",
+        "SetAsDefault",
         "RoleArn",
         "AccessKeyId",
         "Status",

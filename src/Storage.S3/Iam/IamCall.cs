@@ -78,10 +78,25 @@ internal sealed partial record IamCall(
     internal string NeedName(string parameter, int longest)
     {
         string name = Need(parameter);
-        return name.Length <= longest && Name().IsMatch(name)
+        return IsName(name, longest)
             ? name
             : throw IamException.Invalid($"{parameter} has 1 to {longest} of letters, digits and _+=,.@-");
     }
+
+    /// <summary>Whether a user, group, role or policy may have a name.</summary>
+    internal static bool IsName(string name, int longest) => name.Length <= longest && Name().IsMatch(name);
+
+    /// <summary>One of some words; the first of them if the parameter is missing.</summary>
+    internal string Choice(string name, params string[] words) =>
+        Value(name) is not { Length: > 0 } word ? words[0]
+        : words.Contains(word) ? word
+        : throw IamException.Invalid($"{name} is {string.Join(" or ", words.Where(one => one.Length > 0))}.");
+
+    /// <summary>A parameter that is true or false; false if it is missing.</summary>
+    internal bool Flag(string name) => Choice(name, "false", "true") == "true";
+
+    /// <summary>Whether a list with the request's <c>PathPrefix</c> shows what has a path.</summary>
+    internal bool IsBelowPathPrefix(string path) => path.StartsWith(Value("PathPrefix"), StringComparison.Ordinal);
 
     /// <summary>A number within bounds; the first of them if it is missing.</summary>
     internal int Number(string name, int least, int most, int missing)
@@ -134,18 +149,27 @@ internal sealed partial record IamCall(
     /// <summary>A page of a list, with where it goes on.</summary>
     /// <param name="name">The list's element.</param>
     /// <param name="items">All items, in order, with what marks them.</param>
-    internal object[] Page(string name, IEnumerable<(string Mark, object Item)> items)
+    internal object[] Page(string name, IEnumerable<(string Mark, object Item)> items) =>
+        Page(items, page => [new XElement(name, page.Select(item => new XElement("member", item)))]);
+
+    /// <summary>The same for an answer of another form.</summary>
+    /// <param name="items">All items, in order, with what marks them.</param>
+    /// <param name="describe">Makes the elements for the items of the page.</param>
+    internal object[] Page<T>(
+        IEnumerable<(string Mark, T Item)> items,
+        Func<IEnumerable<T>, IEnumerable<XElement>> describe
+    )
     {
         string after = Value("Marker");
         int limit = PageSize;
-        (string Mark, object Item)[] rest =
+        (string Mark, T Item)[] rest =
         [
             .. items.Where(item => string.CompareOrdinal(item.Mark, after) > 0).Take(limit + 1),
         ];
         bool more = rest.Length > limit;
         return
         [
-            new XElement(name, rest.Take(limit).Select(item => new XElement("member", item.Item))),
+            .. describe(rest.Take(limit).Select(item => item.Item)),
             new XElement("IsTruncated", more ? "true" : "false"),
             .. more ? (object[])[new XElement("Marker", rest[limit - 1].Mark)] : [],
         ];

@@ -23,6 +23,9 @@ internal sealed class IamException(string code, int status, string message) : Ex
 
     internal static IamException Invalid(string why) => new("ValidationError", 400, why);
 
+    internal static IamException InUse(string advice) =>
+        new("DeleteConflict", 409, $"It cannot be deleted now: {advice}.");
+
     internal static IamException Limit(string why) => new("LimitExceeded", 409, why);
 
     internal static IamException Denied(string action) =>

@@ -22,6 +22,15 @@ internal static class IamLimits
     /// <summary>Characters of one inline policy or trust policy.</summary>
     internal const int PolicyLength = 10 << 10;
 
+    /// <summary>Characters of one version of a named policy.</summary>
+    internal const int NamedPolicyLength = 20 << 10;
+
+    /// <summary>Versions of a named policy.</summary>
+    internal const int PolicyVersions = 5;
+
+    /// <summary>Policies that are attached to one user, group or role.</summary>
+    internal const int AttachedPolicies = 20;
+
     /// <summary>Characters of a policy's name.</summary>
     internal const int PolicyNameLength = 128;
 
@@ -43,6 +52,7 @@ internal static class IamLimits
     internal static readonly EntryLimit Users = new("user:", 5000, "users");
     internal static readonly EntryLimit Groups = new("group:", 300, "groups");
     internal static readonly EntryLimit Roles = new("role:", 1000, "roles");
+    internal static readonly EntryLimit Policies = new("policy:", 1500, "named policies");
     internal static readonly EntryLimit Providers = new("oidc:", 100, "OpenID Connect providers");
     internal static readonly EntryLimit Topics = new("topic:", 1000, "topics");
 }

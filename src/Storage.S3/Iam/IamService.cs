@@ -24,6 +24,7 @@ internal sealed class IamService : IIamActions
         [
             Providers,
             new IdentityActions(Users, Identities, callers),
+            new NamedPolicyActions(Identities, callers, time),
             new AccessKeyActions(Users, Identities, callers),
         ];
     }

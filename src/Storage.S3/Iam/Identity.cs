@@ -36,7 +36,7 @@ internal sealed record Identity : IVersioned
     /// <summary>Policies of its own, by name.</summary>
     public Dictionary<string, string> Policies { get; init; } = [];
 
-    /// <summary>ARNs of policies that come with the gateway.</summary>
+    /// <summary>ARNs of the account's named policies and of those that come with the gateway, in order.</summary>
     public string[] Attached { get; init; } = [];
 
     /// <summary>Of a user: its access keys, oldest first.</summary>
@@ -69,6 +69,21 @@ internal sealed record Identity : IVersioned
         };
 
     internal string ArnIn(string account) => $"arn:aws:iam::{account}:{Word}{Path}{Name}";
+
+    /// <summary>The same with exactly these policies attached.</summary>
+    /// <exception cref="IamException">They are too many.</exception>
+    internal Identity WithAttached(IEnumerable<string> arns)
+    {
+        string[] attached = [.. arns.Distinct().Order(StringComparer.Ordinal)];
+        return attached.Length <= IamLimits.AttachedPolicies
+            ? this with
+            {
+                Attached = attached,
+            }
+            : throw IamException.Limit(
+                $"The {Word} {Name} has at most {IamLimits.AttachedPolicies} attached policies. Detach one first."
+            );
+    }
 
     /// <summary>The same with one inline policy replaced, or removed if it is null.</summary>
     /// <exception cref="IamException">Its policies would grow beyond their <see cref="IamLimits"/>.</exception>

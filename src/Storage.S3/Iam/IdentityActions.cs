@@ -208,14 +208,15 @@ internal sealed class IdentityActions(UserStore users, IdentityStore identities,
                 .AnyAsync(user => user.Identity.Groups.Contains(opened.Id), call.Cancellation)
         )
         {
-            throw Conflict("remove its users first");
+            throw IamException.InUse("remove its users first");
         }
 
         return await _access.ChangeAsync(IdentityAccess.ScopeOf(call, kind), opened, Remove, call.Cancellation);
 
         static Identity? Remove(Identity identity) =>
-            identity.Policies.Count + identity.Attached.Length > 0 ? throw Conflict("remove its policies first")
-            : identity.Keys.Length > 0 ? throw Conflict("delete its access keys first")
+            identity.Policies.Count + identity.Attached.Length > 0
+                ? throw IamException.InUse("remove its policies first")
+            : identity.Keys.Length > 0 ? throw IamException.InUse("delete its access keys first")
             : null;
     }
 
@@ -247,9 +248,14 @@ internal sealed class IdentityActions(UserStore users, IdentityStore identities,
             ("AccessKeysPerUserQuota", IamLimits.KeysOfUser),
             ("GroupsPerUserQuota", IamLimits.GroupsOfUser),
             ("AssumeRolePolicySizeQuota", IamLimits.PolicyLength),
+            ("PoliciesQuota", IamLimits.Policies.Most),
+            ("PolicySizeQuota", IamLimits.NamedPolicyLength),
+            ("VersionsPerPolicyQuota", IamLimits.PolicyVersions),
+            ("Policies", await identities.Policies.CountAsync(call.Account, call.Cancellation)),
         };
         foreach (IdentityKind kind in Enum.GetValues<IdentityKind>())
         {
+            numbers.Add(($"AttachedPoliciesPer{kind}Quota", IamLimits.AttachedPolicies));
             numbers.Add((kind + "sQuota", IdentityStore.LimitOf(kind).Most));
             numbers.Add((kind + "s", await identities.CountAsync(call.Account, kind, call.Cancellation)));
         }
@@ -273,9 +279,11 @@ internal sealed class IdentityActions(UserStore users, IdentityStore identities,
         return (trust, await identities.FindPrincipalIdsAsync(trust, PolicyKind.Trust, call.Cancellation));
     }
 
-    private static int LongestNameOf(IdentityKind kind) => kind == IdentityKind.Group ? 128 : 64;
+    /// <summary>How many characters the name of such an identity may have.</summary>
+    internal static int LongestNameOf(IdentityKind kind) => kind == IdentityKind.Group ? 128 : 64;
 
-    private static string? PathOf(IamCall call, string parameter) =>
+    /// <summary>The path that a parameter gives; null if it is missing.</summary>
+    internal static string? PathOf(IamCall call, string parameter) =>
         call.Value(parameter) switch
         {
             "" => null,
@@ -287,7 +295,8 @@ internal sealed class IdentityActions(UserStore users, IdentityStore identities,
             ),
         };
 
-    private static string? DescriptionOf(IamCall call) =>
+    /// <summary>The description that a request gives; null if it has none.</summary>
+    internal static string? DescriptionOf(IamCall call) =>
         call.Form.GetValueOrDefault("Description") is not { } text ? null
         : text.Length <= LongestDescription && S3Xml.Printable(text) == text ? text
         : throw IamException.Invalid($"Description has up to {LongestDescription} printable characters.");
@@ -306,6 +315,4 @@ internal sealed class IdentityActions(UserStore users, IdentityStore identities,
             isWhole && identity.Description is not null ? new XElement("Description", identity.Description) : null,
             isWhole ? new XElement("MaxSessionDuration", identity.MaxSessionSeconds) : null
         );
-
-    private static IamException Conflict(string why) => new("DeleteConflict", 409, $"It cannot be deleted now: {why}.");
 }

@@ -62,10 +62,8 @@ internal sealed class IdentityPolicyActions(IdentityAccess access)
     {
         string arn = call.Value("PolicyArn");
         return access.ChangeAsync(call.Knowing("iam:policyarn", arn), kind, identity =>
-        {
-            ManagedPolicies.Find(arn);
-            return identity with { Attached = [.. identity.Attached.Union([arn]).Order(StringComparer.Ordinal)] };
-        });
+            identity.WithAttached([.. identity.Attached, arn])
+        );
     }
 
     private ValueTask<object[]> DetachAsync(IamCall call, IdentityKind kind)
@@ -82,10 +80,15 @@ internal sealed class IdentityPolicyActions(IdentityAccess access)
     private async ValueTask<object[]> ListAttachedAsync(IamCall call, IdentityKind kind)
     {
         Identity found = await access.OpenAsync(call, kind);
-        return call.Page("AttachedPolicies", found.Attached.Select(arn => (arn, (object)Describe(arn))));
+        return call.Page(
+            "AttachedPolicies",
+            found
+                .Attached.Where(arn => call.IsBelowPathPrefix(NamedPolicy.PathOf(arn)))
+                .Select(arn => (arn, (object)Describe(arn)))
+        );
 
         static XElement[] Describe(string arn) =>
-            [new XElement("PolicyName", ManagedPolicies.NameOf(arn)), new XElement("PolicyArn", arn)];
+            [new XElement("PolicyName", NamedPolicy.NameOf(arn)), new XElement("PolicyArn", arn)];
     }
 
     private static IamException Missing(string name) => IamException.Missing($"policy with name {name}");

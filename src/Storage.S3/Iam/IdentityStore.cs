@@ -19,6 +19,9 @@ internal sealed class IdentityStore(Pool pool, TimeProvider time)
     internal const string Prefix = "iam.";
     private const int Page = 1000;
 
+    /// <summary>The named policies, which lie in the same objects.</summary>
+    internal NamedPolicyStore Policies { get; } = new(pool, time);
+
     /// <summary>Finds one by name, whose case does not matter.</summary>
     /// <exception cref="IamException">There is none.</exception>
     internal async ValueTask<Identity> FindAsync(
@@ -245,7 +248,8 @@ internal sealed class IdentityStore(Pool pool, TimeProvider time)
         return raw is null ? (null, []) : (Json.Read(raw, RecordContext.Default.Identity), raw);
     }
 
-    // One operation: the entry, the one that it replaces or that had another name, and the way from its id.
+    // One operation: the entry, the one that it replaces or that had another name, the way from its id, and
+    // its attachments.
     private async ValueTask<bool> TryWriteAsync(
         string account,
         IdentityKind kind,
@@ -269,9 +273,15 @@ internal sealed class IdentityStore(Pool pool, TimeProvider time)
                 .Add(OperationCode.RemoveOmap, key: Key(account, kind, name));
         }
 
+        Identity? old = before.Length == 0 ? null : Json.Read(before, RecordContext.Default.Identity);
+        if (old is not null)
+        {
+            await Policies.TrackAsync(operation, account, old, after?.Attached ?? [], cancellation);
+        }
+
         if (after is null)
         {
-            string id = Json.Read(before, RecordContext.Default.Identity).Id;
+            string id = old!.Id;
             operation.Add(OperationCode.RemoveOmap, key: key).Add(OperationCode.RemoveOmap, key: Bytes("id:" + id));
         }
         else
