@@ -70,6 +70,41 @@ public sealed class BucketServiceTests
     }
 
     [Fact]
+    public async Task AGivenKeyIsTakenOnceAndItsSecretIsNotShown()
+    {
+        await Users.CreateAsync(new() { Id = "alice" }, s_self, default);
+        await Users.CreateAsync(new() { Id = "bob" }, s_self, default);
+        var given = new CreateS3KeyRequest
+        {
+            User = "alice",
+            AccessKey = "a/1",
+            SecretKey = "pass wörd",
+        };
+        Assert.False((await GiveAsync(given)).HasSecretKey);
+        await GiveAsync(given);
+        Assert.DoesNotContain("pass", Rpc.Admin.AuditText.Describe("api", "", given).Details, StringComparison.Ordinal);
+
+        Assert.Equal(ErrorCode.Exists, await CodeAsync(() => GiveAsync(new(given) { User = "bob" })));
+        Assert.Equal(ErrorCode.Exists, await CodeAsync(() => GiveAsync(new(given) { SecretKey = "another one" })));
+        Assert.Equal(ErrorCode.NotFound, await CodeAsync(() => GiveAsync(new(given) { User = "eve" })));
+        Assert.Equal(ErrorCode.Invalid, await CodeAsync(() => GiveAsync(new(given) { AccessKey = "a,b" })));
+        Assert.Equal(ErrorCode.Invalid, await CodeAsync(() => GiveAsync(new(given) { SecretKey = "two\nlines" })));
+        Assert.Equal(ErrorCode.Invalid, await CodeAsync(() => GiveAsync(new() { User = "bob", AccessKey = "abc" })));
+
+        var store = new UserStore(_cluster, new(), TimeProvider.System);
+        Assert.Equal(given.SecretKey, await store.FindSecretAsync("a/1", default));
+        Assert.Equal(2, (await store.FindAsync("alice", default))!.Keys.Length);
+        Assert.Single((await store.FindAsync("bob", default))!.Keys);
+
+        // So it is after bob's removal was cut off, and the key has passed to alice.
+        await store.ChangeAsync("bob", bob => bob with { Keys = [new("a/1", "old secret")] }, default);
+        await store.RemoveAsync("bob", default);
+        Assert.Equal(given.SecretKey, await store.FindSecretAsync("a/1", default));
+
+        Task<S3KeyPair> GiveAsync(CreateS3KeyRequest request) => Users.CreateKeyAsync(request, s_self, default);
+    }
+
+    [Fact]
     public async Task OnlyOperatorsNameAnAddressThatGatewaysWouldDial()
     {
         Caller gateway = Identity("s3 rw");

@@ -12,6 +12,8 @@ namespace Storage.Cli.Buckets;
 /// buckets.</summary>
 internal static class S3AccountCommands
 {
+    private const int LargestSecretFile = 4096;
+
     public static Command[] Build() =>
         [
             StorageCommand.Group("key", "Access keys of the users.", CreateKey(), RemoveKey()),
@@ -50,15 +52,48 @@ internal static class S3AccountCommands
     private static Verb CreateKey()
     {
         Argument<string> user = User();
-        return new Verb("create", "Gives a user another key pair.", "storage s3 key create alice") { user }.Does(
+        var key = new Option<string?>("--access-key")
+        {
+            Description = "Take this key of another store, not a new one.",
+        };
+        var secret = new Option<string?>("--secret-file")
+        {
+            Description = "A file with that key's secret on one line; - for the standard input.",
+        };
+        return new Verb(
+            "create",
+            "Gives a user another key pair.",
+            "storage s3 key create alice",
+            "storage s3 key create alice --access-key shop --secret-file secret.txt"
+        )
+        {
+            user,
+            key,
+            secret,
+        }.Does(
             async (run, cancellation) =>
             {
                 var request = new CreateS3KeyRequest { User = run.Get(user) };
+                if (run.Get(key) is { } given)
+                {
+                    request.AccessKey = given;
+                }
+
+                if (run.Get(secret) is { } file)
+                {
+                    request.SecretKey = UserText
+                        .Decode(UserText.ReadFileOrInput(file, LargestSecretFile))
+                        .TrimEnd('\r', '\n');
+                }
+
                 S3KeyPair pair = await run.CallAsync(
                     (services, caller) => services.S3Users.CreateKeyAsync(request, caller, cancellation),
                     cancellation
                 );
-                run.Print(pair, $"access key: {pair.AccessKey}\nsecret key: {pair.SecretKey}");
+                run.Print(
+                    pair,
+                    $"access key: {pair.AccessKey}" + (pair.HasSecretKey ? $"\nsecret key: {pair.SecretKey}" : "")
+                );
             }
         );
     }

@@ -66,6 +66,31 @@ public sealed class S3Admin
         }
     }
 
+    /// <summary>Gives a user a key pair that another store has made. The same call may be repeated.</summary>
+    /// <param name="user">Id, or TENANT$ID.</param>
+    /// <param name="pair">An access key of 3 to 128 characters, and a secret of 8 to 256 bytes.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>When the pair works.</returns>
+    /// <exception cref="S3AdminException">The pair is malformed, its key is taken, there is no such user, or the user
+    /// has 100 keys.</exception>
+    public async ValueTask AddKeyAsync(string user, AccessKeyPair pair, CancellationToken cancellation)
+    {
+        if (GivenKeys.FindFault(pair) is { } fault)
+        {
+            throw new S3AdminException(S3AdminProblem.Invalid, fault);
+        }
+
+        await ExpectAsync(user, cancellation);
+        try
+        {
+            await _users.AddKeyAsync(user, null, cancellation, given: pair);
+        }
+        catch (IamException error)
+        {
+            throw new S3AdminException(S3AdminProblem.Refused, error.Message, error);
+        }
+    }
+
     /// <summary>Removes a key of a user or of one of its IAM users. After 10 seconds, gateways refuse it and the
     /// sessions that came from it.</summary>
     /// <param name="user">Id, or TENANT$ID.</param>

@@ -279,7 +279,7 @@ public sealed class UserStore : IUserNames
 
         foreach (AccessKeyPair key in user.Keys)
         {
-            await RemoveAsync(KeyName(key.AccessKey));
+            await RemoveKeyRecordAsync(fullId, key.AccessKey, cancellation);
         }
 
         // Its own IAM users, and what administrators gave it.
@@ -287,7 +287,7 @@ public sealed class UserStore : IUserNames
         {
             foreach (string key in own.Keys)
             {
-                await RemoveAsync(KeyName(key));
+                await RemoveKeyRecordAsync(fullId, key, cancellation);
             }
         }
 
@@ -351,22 +351,22 @@ public sealed class UserStore : IUserNames
     /// <param name="cancellation">Gives up.</param>
     /// <param name="requestId">Calls with the same id give the same pair, for as long as the user has it; or
     /// null.</param>
+    /// <param name="given">The pair, if it exists elsewhere; null for a new one.</param>
     /// <returns>The pair, which works from now on.</returns>
-    /// <exception cref="S3AdminException">There is no such user.</exception>
+    /// <exception cref="S3AdminException">There is no such user, or the given key is taken.</exception>
     /// <exception cref="IamException">The user has as many keys as it may.</exception>
     internal async ValueTask<AccessKeyPair> AddKeyAsync(
         string fullId,
         string? identity,
         CancellationToken cancellation,
-        string? requestId = null
+        string? requestId = null,
+        AccessKeyPair? given = null
     )
     {
-        AccessKeyPair pair = requestId is null
-            ? NewPair()
-            : NewPair() with
-            {
-                AccessKey = KeyOfRequest(fullId, requestId),
-            };
+        AccessKeyPair pair =
+            given is not null ? given
+            : requestId is null ? NewPair()
+            : NewPair() with { AccessKey = KeyOfRequest(fullId, requestId) };
         var key = new KeyRecord
         {
             User = fullId,
@@ -375,7 +375,21 @@ public sealed class UserStore : IUserNames
             CreatedUnixMilliseconds = _time.GetUtcNow().ToUnixTimeMilliseconds(),
         };
         await WriteKeyAsync(pair.AccessKey, key, cancellation);
-        if (requestId is not null)
+        if (given is not null)
+        {
+            // Only a repetition of this very call may find the key.
+            if (
+                await FindKeyAsync(pair.AccessKey, cancellation) is not { IsInactive: false } found
+                || (found.User, found.Identity, found.Secret) != (fullId, identity, pair.SecretKey)
+            )
+            {
+                throw new S3AdminException(
+                    S3AdminProblem.Exists,
+                    $"the access key '{pair.AccessKey}' is taken; remove it first with 'storage s3 key rm'"
+                );
+            }
+        }
+        else if (requestId is not null)
         {
             // The secret is that of the first call that has written the key.
             byte[] stored = await _pool.ReadWholeAsync(KeyName(pair.AccessKey), cancellation)
@@ -412,6 +426,17 @@ public sealed class UserStore : IUserNames
             user => WithEndedKey(user) with { Keys = [.. user.Keys.Where(key => key.AccessKey != accessKey)] },
             cancellation
         );
+        await RemoveKeyRecordAsync(fullId, accessKey, cancellation);
+    }
+
+    // A removal that was cut off leaves keys on their user's list, and another user may have been given them since.
+    private async ValueTask RemoveKeyRecordAsync(string fullId, string accessKey, CancellationToken cancellation)
+    {
+        if ((await FindKeyAsync(accessKey, cancellation))?.User != fullId)
+        {
+            return;
+        }
+
         PoolResult result = await _pool.RemoveAsync(KeyName(accessKey), cancellation);
         if (result.Code != ResultCode.NotFound)
         {
@@ -433,7 +458,7 @@ public sealed class UserStore : IUserNames
             await ChangeAsync(fullId, WithEndedKey, cancellation);
         }
 
-        if (await FindKeyAsync(accessKey, cancellation) is { } key)
+        if (await FindKeyAsync(accessKey, cancellation) is { } key && key.User == fullId)
         {
             using var operation = new PooledOperation();
             operation

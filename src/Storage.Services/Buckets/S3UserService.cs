@@ -114,13 +114,25 @@ public sealed class S3UserService
     public Task<S3UserInfo> ResumeAsync(GetS3UserRequest request, Caller caller, CancellationToken cancellation) =>
         SetSuspendedAsync(request, isSuspended: false, caller, cancellation);
 
-    /// <summary>Gives a user another key pair.</summary>
+    /// <summary>Gives a user another key pair: a new one, or the one of the request.</summary>
     public Task<S3KeyPair> CreateKeyAsync(CreateS3KeyRequest request, Caller caller, CancellationToken cancellation) =>
         _s3.RunAsync(
             caller,
             async () =>
             {
                 string requestId = S3Fields.Text(request.RequestId, "a request's id", 128);
+                if (request.HasAccessKey != request.HasSecretKey)
+                {
+                    throw S3Fields.Invalid("give both the access key and its secret, or neither.");
+                }
+
+                if (request.HasAccessKey)
+                {
+                    var given = new AccessKeyPair(request.AccessKey, request.SecretKey);
+                    await _s3.Admin.AddKeyAsync(S3Fields.User(request.User), given, cancellation);
+                    return Describe(given, withSecret: false);
+                }
+
                 AccessKeyPair pair = await _s3.Admin.CreateKeyAsync(
                     S3Fields.User(request.User),
                     cancellation,
