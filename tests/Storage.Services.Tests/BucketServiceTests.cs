@@ -58,7 +58,7 @@ public sealed class BucketServiceTests
     {
         Caller stranger = Identity(rights);
         List<Func<Task>> calls = [.. AllCalls(stranger, _ => { })];
-        Assert.Equal(30, calls.Count);
+        Assert.Equal(31, calls.Count);
         var link = new ObjectLink(new Uri("http://s3.test"), "us-east-1", "photos", "k", TimeSpan.FromHours(1));
         calls.Add(() => Buckets.ShareAsync(link, stranger, default));
         foreach (Func<Task> call in calls)

@@ -31,6 +31,14 @@ internal sealed class S3UserFace(ApiCalls calls) : S3UserApi.S3UserApiBase
     public override Task<Empty> RemoveS3Key(RemoveS3KeyRequest request, ServerCallContext context) =>
         calls.RunAsync<RemoveS3KeyRequest, Empty>(request, context, services => services.S3Users.RemoveKeyAsync);
 
+    public override Task<S3IdentityImport> ImportS3Identities(
+        ImportS3IdentitiesRequest request,
+        ServerCallContext context
+    ) =>
+        calls.RunAsync<ImportS3IdentitiesRequest, S3IdentityImport>(request, context, services =>
+            services.S3Users.ImportIdentitiesAsync
+        );
+
     public override Task<Empty> SetS3Policy(SetS3PolicyRequest request, ServerCallContext context) =>
         calls.RunAsync<SetS3PolicyRequest, Empty>(request, context, services => services.S3Users.SetPolicyAsync);
 

@@ -28,6 +28,7 @@ internal static class S3Commands
                 .. S3AccountCommands.Build(),
                 S3BucketCommands.Build(),
                 NativeCommand.IsRunning ? null : S3ImportCommand.Build(),
+                NativeCommand.IsRunning ? null : S3IdentityImportCommand.Build(),
                 NativeCommand.IsRunning ? null : S3RemoteCommands.Build(),
                 NativeCommand.IsRunning ? null : S3DaemonVerbs.Mkfs(),
                 NativeCommand.IsRunning ? null : S3DaemonVerbs.Run(),

@@ -135,7 +135,10 @@ internal static class Authorizer
             _ => false,
         };
         Verdict verdict = Evaluate(question, owner, policy?.Document, isVoid ? PolicyAnswer.Silent : answer, isListed);
-        return verdict == Verdict.NotAllowed && permission.IsGivenUnlessDenied ? Verdict.Allowed : verdict;
+        bool needsNoAllow =
+            permission.IsGivenUnlessDenied
+            || (caller.HasMinioRulesIn(bucket) && permission == Permission.PutNewObjectTagging);
+        return verdict == Verdict.NotAllowed && needsNoAllow ? Verdict.Allowed : verdict;
     }
 
     // What a removed account has left in another's bucket does not belong to the next account of its id.

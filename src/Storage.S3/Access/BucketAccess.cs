@@ -49,6 +49,9 @@ internal sealed record BucketAccess(
 
     private ServedOperation Operation => OperationTable.Of(Action);
 
+    // Such a request is judged by Visible.
+    private bool ListsUsableBuckets => Caller.IsFromMinio && Action == S3Action.ListBuckets;
+
     private Need[] Needs => IsSource ? Operation.SourceNeeds : Operation.Needs;
 
     /// <summary>The same with further facts.</summary>
@@ -107,15 +110,29 @@ internal sealed record BucketAccess(
 
     /// <summary>Judges a request on the caller's account, which has no such bucket yet.</summary>
     /// <exception cref="S3Exception">The caller may not do it.</exception>
-    internal void ExpectInAccount() =>
-        Expect(
-            new BucketRecord
-            {
-                Name = Bucket.Length > 0 ? Bucket : "*",
-                Id = "",
-                Owner = Caller.Account,
-            }
-        );
+    internal void ExpectInAccount()
+    {
+        if (!ListsUsableBuckets)
+        {
+            Expect(InAccount(Bucket.Length > 0 ? Bucket : "*"));
+        }
+    }
+
+    /// <summary>The account's buckets that ListBuckets shows. A user from MinIO who may not list all of them sees those
+    /// that its own policies let it list or locate.</summary>
+    /// <exception cref="S3Exception">Such a user sees none.</exception>
+    internal List<T> Visible<T>(List<T> buckets, Func<T, string> nameOf)
+    {
+        if (!ListsUsableBuckets || RefusalOfKey(InAccount("*")) is not { } refusal)
+        {
+            return buckets;
+        }
+
+        BucketAccess top = With("s3:prefix", "").With("s3:delimiter", "/");
+        Permission[] uses = [Permission.ListBucket, Permission.OfBucket("GetBucketLocation")];
+        List<T> usable = buckets.FindAll(one => uses.Any(use => Passes(top.Judge(use, InAccount(nameOf(one)), null))));
+        return usable.Count > 0 ? usable : throw refusal;
+    }
 
     /// <summary>Whether the caller has one of the operation's optional permissions, without which the request is
     /// served too but does or shows less.</summary>
@@ -124,6 +141,14 @@ internal sealed record BucketAccess(
     /// <param name="entry">The object, if it is known.</param>
     internal bool Grants(Permission permission, BucketRecord bucket, ObjectEntry? entry = null) =>
         Operation.Optional.Contains(permission) && Passes(Judge(permission, bucket, entry));
+
+    private BucketRecord InAccount(string name) =>
+        new()
+        {
+            Name = name,
+            Id = "",
+            Owner = Caller.Account,
+        };
 
     private S3Exception? RefusalOfKey(BucketRecord bucket)
     {
@@ -156,6 +181,7 @@ internal sealed record BucketAccess(
     // The refusal reads the same whether the object is there or not, unless the caller may read the object.
     private void ExpectObject(BucketRecord bucket, ObjectEntry? entry)
     {
+        bool isListing = entry is null && !Caller.HasMinioRulesIn(bucket);
         foreach (Need need in Needs)
         {
             if (!need.AppliesTo(this, bucket, entry))
@@ -164,14 +190,14 @@ internal sealed record BucketAccess(
             }
 
             Verdict verdict = Judge(need.Permission, bucket, entry);
-            if (entry is null ? verdict == Verdict.Denied : !Passes(verdict))
+            if (isListing ? verdict == Verdict.Denied : !Passes(verdict))
             {
                 throw Refused(need.When is null ? Needs.Where(one => one.When is null) : [need]);
             }
         }
 
         // To learn that a key has no object is to list what begins with the key.
-        if (entry is null && !Passes(With("s3:prefix", Key).Judge(Permission.ListBucket, bucket, null)))
+        if (isListing && !Passes(With("s3:prefix", Key).Judge(Permission.ListBucket, bucket, null)))
         {
             throw Refused(Needs.Where(one => one.When is null));
         }

@@ -42,7 +42,7 @@ internal sealed record Caller(string Account)
     /// deny for its own as well.</summary>
     internal IReadOnlyList<PolicyDocument> Granted { get; init; } = [];
 
-    /// <summary>A policy that narrows temporary credentials, or null.</summary>
+    /// <summary>A policy that narrows temporary credentials or a key, or null.</summary>
     internal PolicyDocument? Session { get; init; }
 
     /// <summary>Whether the credentials end by themselves.</summary>
@@ -50,6 +50,13 @@ internal sealed record Caller(string Account)
 
     /// <summary>When temporary credentials were made, or null.</summary>
     internal DateTimeOffset? TokenIssued { get; init; }
+
+    /// <summary>
+    /// It is an IAM user that was imported from MinIO. In its account's buckets it keeps four rules of MinIO that no
+    /// policy could express: what a bucket allows everybody does not widen its rights, it sees the buckets that it may
+    /// use, it may tag what it uploads, and it learns that an object is missing if it could read it.
+    /// </summary>
+    internal bool IsFromMinio { get; init; }
 
     /// <summary>Whether it may manage all users.</summary>
     internal bool IsAdministrator { get; init; }
@@ -67,6 +74,9 @@ internal sealed record Caller(string Account)
 
     /// <summary>Names by which a policy may mean the account that this user or role works for.</summary>
     internal IEnumerable<string> AccountNames => Identity is null ? [] : NamesOf(Account);
+
+    /// <summary>Whether the rules of <see cref="IsFromMinio"/> hold in a bucket.</summary>
+    internal bool HasMinioRulesIn(BucketRecord bucket) => IsFromMinio && Account == bucket.Owner;
 
     /// <summary>The owner of a bucket, for work that is done in its name.</summary>
     internal static Caller OwnerOf(BucketRecord bucket) =>

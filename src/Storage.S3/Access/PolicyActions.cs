@@ -55,6 +55,8 @@ internal static class PolicyActions
             """.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries),
         // No longer, or never, a permission of AWS, but in policies that vendors publish. It allows and denies nothing.
         "HeadBucket",
+        // MinIO's permission for the request of the same name.
+        "ListenBucketNotification",
     ];
 
     /// <summary>Whether a pattern of a policy may mean something. Actions of other services are taken as they

@@ -64,7 +64,9 @@ internal sealed class PolicyPrincipals
         }
 
         // A star gives nothing to services, or to whoever has an account with some provider; it does deny them.
-        return (hasStar && (isDenial || caller is { Service: null, Provider: null }))
+        // Nor does it stand for the own policy of a user from MinIO.
+        bool starGives = caller is { Service: null, Provider: null } && !(question.OwnNamesOnly && caller.IsFromMinio);
+        return (hasStar && (isDenial || starGives))
             || NamesIdentity(caller, ids, isDenial)
             || (!question.OwnNamesOnly && caller.AccountNames.Any(_names.Contains));
     }

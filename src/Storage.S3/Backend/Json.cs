@@ -47,7 +47,7 @@ internal static class Json
     private static int Newest<T>() =>
         typeof(T) == typeof(ObjectEntry) ? NewestObject
         : typeof(T) == typeof(BucketRecord) ? 4
-        : typeof(T) == typeof(KeyRecord) ? 2
+        : typeof(T) == typeof(KeyRecord) ? 3
         : 1;
 
     private static S3Exception Later<T>(int version) =>

@@ -476,6 +476,22 @@ internal sealed record KeyRecord : IVersioned
 
     public bool IsInactive { get; init; }
 
+    /// <summary>An import of identities has brought it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsImported { get; init; }
+
+    /// <summary>A policy that narrows what its holder may do with it, or null.</summary>
+    public string? Policy { get; init; }
+
+    /// <summary>When it stops working, or null.</summary>
+    public long? ExpiresUnixSeconds { get; init; }
+
+    /// <summary>The oldest version of the record that says all of it.</summary>
+    internal int Form =>
+        IsImported || Policy is not null || ExpiresUnixSeconds is not null ? 3
+        : Identity is not null || IsInactive ? 2
+        : 1;
+
     public required string Secret { get; init; }
 
     public long CreatedUnixMilliseconds { get; init; }

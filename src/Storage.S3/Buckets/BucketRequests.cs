@@ -22,6 +22,7 @@ internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, S3
         bool here = call.Query("bucket-region").Length == 0 || call.Query("bucket-region") == options.Region;
         List<(string Name, DateTimeOffset Created)> list =
             here && !call.Caller.IsAnonymous ? await buckets.ListAsync(call.Owner, call.Cancellation) : [];
+        list = call.Access.Visible(list, bucket => bucket.Name);
         list =
         [
             .. list.Where(bucket =>

@@ -98,8 +98,8 @@ internal sealed class CallerStore(
             throw new S3Exception(S3Error.InvalidToken);
         }
 
-        return time.GetUtcNow().ToUnixTimeSeconds() < found.Known.EndsUnixSeconds
-            ? found.Known
+        return time.GetUtcNow().ToUnixTimeSeconds() < found.Known.EndsUnixSeconds ? found.Known
+            : token.Length == 0 ? null
             : throw new S3Exception(S3Error.ExpiredSession);
     }
 
@@ -124,7 +124,8 @@ internal sealed class CallerStore(
 
         Caller caller = await OfUserAsync(owner, user, cancellation);
         var source = new CredentialSource(key.User, key.CreatedUnixMilliseconds, accessKey);
-        return new Known(accessKey, key.Secret, caller with { Source = source }, owner.IsSuspended);
+        caller = caller with { Source = source, Session = Narrowing(key.Policy) };
+        return new Known(accessKey, key.Secret, caller, owner.IsSuspended, key.ExpiresUnixSeconds ?? long.MaxValue);
     }
 
     private async ValueTask<Known> ReadTokenAsync(string token, CancellationToken cancellation)
@@ -140,7 +141,8 @@ internal sealed class CallerStore(
         );
         CredentialSource source = grant.Source ?? new CredentialSource(grant.Account, issued.ToUnixTimeMilliseconds());
         S3User? giver = source.Account == grant.Account ? owner : await users.FindAsync(source.Account, cancellation);
-        if (!await HoldsAsync(source, giver, cancellation))
+        Known? key = source.AccessKey is null ? null : await ReadKeyAsync(source.AccessKey, cancellation);
+        if (!await HoldsAsync(source, giver, key, cancellation))
         {
             throw new S3Exception(
                 S3Error.InvalidToken,
@@ -153,18 +155,29 @@ internal sealed class CallerStore(
             Source = source,
             IsTemporary = true,
             TokenIssued = issued,
-            Session = grant.Policy is null ? null : PolicyDocument.Parse(grant.Policy, PolicyKind.Identity),
+
+            // GetSessionToken needs no permission, so it must not free a key of its policy.
+            Session = grant.Role is null ? key?.Caller.Session : Narrowing(grant.Policy),
         };
         bool isSuspended = owner!.IsSuspended || giver is { IsSuspended: true };
-        return new Known(grant.AccessKey, grant.Secret, caller, isSuspended, grant.ExpiresUnixSeconds);
+        long ends = Math.Min(grant.ExpiresUnixSeconds, key?.EndsUnixSeconds ?? long.MaxValue);
+        return new Known(grant.AccessKey, grant.Secret, caller, isSuspended, ends);
     }
+
+    private static PolicyDocument? Narrowing(string? policy) =>
+        policy is null ? null : PolicyDocument.Parse(policy, PolicyKind.Identity);
 
     // The times tell a key or a provider from a later one of its name. A session of an older gateway may come from any
     // key of its account.
-    private async ValueTask<bool> HoldsAsync(CredentialSource source, S3User? giver, CancellationToken cancellation) =>
+    private async ValueTask<bool> HoldsAsync(
+        CredentialSource source,
+        S3User? giver,
+        Known? key,
+        CancellationToken cancellation
+    ) =>
         source switch
         {
-            { AccessKey: { } key } => (await ReadKeyAsync(key, cancellation))?.Caller.Source == source,
+            { AccessKey: not null } => key?.Caller.Source == source,
             { Provider: { } name } => (
                 await providers.FindAsync(source.Account, name, cancellation)
             )?.CreatedUnixMilliseconds == source.UnixMilliseconds,
@@ -201,6 +214,7 @@ internal sealed class CallerStore(
         {
             Incarnation = owner.Incarnation,
             Granted = await GrantedAsync(owner.FullId, cancellation),
+            IsFromMinio = user?.IsFromMinio == true,
             IsAdministrator = owner.IsAdministrator && user is null,
             Identity = user is null ? null : new CallerIdentity(user.ArnIn(owner.FullId), user.Id, user.Name),
             Policies = user is null ? [] : await PoliciesWithGroupsAsync(owner.FullId, user, cancellation),

@@ -51,6 +51,10 @@ internal sealed record Identity : IVersioned
     /// <summary>Of a role: the <see cref="Access.PrincipalIds"/> of <see cref="Trust"/>.</summary>
     public string? TrustedIds { get; init; }
 
+    /// <summary>An import has made it; see <see cref="Access.Caller.IsFromMinio"/>.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsFromMinio { get; init; }
+
     public string? Description { get; init; }
 
     /// <summary>Of a role: how long its credentials may last at most.</summary>

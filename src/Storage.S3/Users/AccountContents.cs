@@ -4,7 +4,14 @@ namespace Storage.S3.Users;
 /// <param name="AccessKey">What requests name.</param>
 /// <param name="IsActive">False while its holder has deactivated it.</param>
 /// <param name="Created">When it was made; 1970 for a key of release 1.0.</param>
-public sealed record KeyState(string AccessKey, bool IsActive, DateTimeOffset Created);
+public sealed record KeyState(string AccessKey, bool IsActive, DateTimeOffset Created)
+{
+    /// <summary>When it stops working; null for never.</summary>
+    public DateTimeOffset? Expires { get; init; }
+
+    /// <summary>The JSON of a policy that narrows what its holder may do with it, or null.</summary>
+    public string? Policy { get; init; }
+}
 
 /// <summary>A user or role that an account has made in IAM.</summary>
 /// <param name="Name">Its name.</param>

@@ -14,9 +14,13 @@ namespace Storage.S3.Users;
 /// <summary>What an operator does with users and buckets beside making them: keys, policies, quotas, usage.</summary>
 public sealed class S3Admin
 {
+    /// <summary>How many bytes <see cref="ImportIdentitiesAsync"/> takes.</summary>
+    public const int LargestIdentityExport = 8 << 20;
+
     private const int ReadsAtOnce = 32;
 
     private readonly Pool _pool;
+    private readonly TimeProvider _time;
     private readonly UserStore _users;
     private readonly IdentityStore _identities;
     private readonly BucketStore _buckets;
@@ -32,6 +36,7 @@ public sealed class S3Admin
     {
         ArgumentNullException.ThrowIfNull(options);
         Pool pool = _pool = Pool.OfIndex(client, options, time);
+        _time = time;
         _users = new UserStore(client, options, time);
         _identities = new IdentityStore(pool, time);
         _buckets = new BucketStore(pool, options, time);
@@ -88,6 +93,52 @@ public sealed class S3Admin
         catch (IamException error)
         {
             throw new S3AdminException(S3AdminProblem.Refused, error.Message, error);
+        }
+    }
+
+    /// <summary>Makes the users, groups, service accounts and policies of a MinIO those of a user's IAM. It replaces
+    /// what an earlier call has brought.</summary>
+    /// <param name="user">Id, or TENANT$ID.</param>
+    /// <param name="archive">The zip of <c>mc admin cluster iam export</c>.</param>
+    /// <param name="cancellation">Gives up; the same call completes the work.</param>
+    /// <returns>What is here now, and what is not. Gateways obey changes after 10 seconds.</returns>
+    /// <exception cref="S3AdminException">The zip is refused, there is no such user, a name is taken, a limit is
+    /// reached, or an upgrade is not finished.</exception>
+    public async ValueTask<IdentityImportReport> ImportIdentitiesAsync(
+        string user,
+        byte[] archive,
+        CancellationToken cancellation
+    )
+    {
+        S3User owner = await ExpectAsync(user, cancellation);
+        if (!await _pool.HasLevelAsync(FormatLevel.S3NamedPolicies, cancellation))
+        {
+            throw new S3AdminException(
+                S3AdminProblem.Refused,
+                "gateways of an older release would not know these identities; run 'storage upgrade finish' first"
+            );
+        }
+
+        if (owner.IsAdministrator)
+        {
+            throw new S3AdminException(
+                S3AdminProblem.Refused,
+                "an S3 administrator cannot manage IAM users of its own; name a user that was made without --admin"
+            );
+        }
+
+        var plan = new MinioPlan(MinioExport.Read(archive), owner.Keys.Select(pair => pair.AccessKey));
+        try
+        {
+            return await new IdentityImport(_users, _identities, user, _time).RunAsync(plan, cancellation);
+        }
+        catch (IamException error)
+        {
+            throw new S3AdminException(
+                S3AdminProblem.Refused,
+                error.Message + " Remove what is in the way or name another user, and import again.",
+                error
+            );
         }
     }
 
@@ -204,6 +255,10 @@ public sealed class S3Admin
                         !key.IsInactive,
                         DateTimeOffset.FromUnixTimeMilliseconds(key.CreatedUnixMilliseconds)
                     )
+                    {
+                        Expires = key.ExpiresUnixSeconds is { } end ? DateTimeOffset.FromUnixTimeSeconds(end) : null,
+                        Policy = key.Policy,
+                    }
                     : null
             );
     }

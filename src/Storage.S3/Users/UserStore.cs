@@ -460,16 +460,28 @@ public sealed class UserStore : IUserNames
 
         if (await FindKeyAsync(accessKey, cancellation) is { } key && key.User == fullId)
         {
-            using var operation = new PooledOperation();
-            operation
-                .Value.Add(OperationCode.AssertExists)
-                .AddData(
-                    OperationCode.WriteFull,
-                    0,
-                    Json.Write(key with { Version = 2, IsInactive = isInactive }, RecordContext.Default.KeyRecord)
-                );
-            (await _pool.ExecuteAsync(KeyName(accessKey), operation.Value, cancellation)).ThrowUnlessOk(accessKey);
+            await ReplaceKeyAsync(accessKey, key with { IsInactive = isInactive }, cancellation);
         }
+    }
+
+    /// <summary>Writes a key of an IAM user, who notes it itself, or replaces the one that this user has.</summary>
+    /// <returns>False if somebody else has the key.</returns>
+    internal async ValueTask<bool> TryPutKeyAsync(string accessKey, KeyRecord key, CancellationToken cancellation)
+    {
+        await WriteKeyAsync(accessKey, key, cancellation);
+        KeyRecord? found = await FindKeyAsync(accessKey, cancellation);
+        if (found is null || (found.User, found.Identity) != (key.User, key.Identity))
+        {
+            return false;
+        }
+
+        // A changed key gets the new time, which ends the sessions that came from it.
+        if (found with { Version = key.Version, CreatedUnixMilliseconds = key.CreatedUnixMilliseconds } != key)
+        {
+            await ReplaceKeyAsync(accessKey, key, cancellation);
+        }
+
+        return true;
     }
 
     /// <summary>Changes a user's record.</summary>
@@ -571,13 +583,21 @@ public sealed class UserStore : IUserNames
             .AddData(
                 OperationCode.WriteFull,
                 0,
-                Json.Write(key with { Version = key.Identity is null ? 1 : 2 }, RecordContext.Default.KeyRecord)
+                Json.Write(key with { Version = key.Form }, RecordContext.Default.KeyRecord)
             );
         PoolResult result = await _pool.ExecuteAsync(KeyName(accessKey), operation.Value, cancellation);
         if (result.Code != ResultCode.Exists)
         {
             result.ThrowUnlessOk("key " + accessKey); // one that exists is from an earlier sending of this request
         }
+    }
+
+    private async ValueTask ReplaceKeyAsync(string accessKey, KeyRecord key, CancellationToken cancellation)
+    {
+        byte[] record = Json.Write(key with { Version = key.Form }, RecordContext.Default.KeyRecord);
+        using var operation = new PooledOperation();
+        operation.Value.Add(OperationCode.AssertExists).AddData(OperationCode.WriteFull, 0, record);
+        (await _pool.ExecuteAsync(KeyName(accessKey), operation.Value, cancellation)).ThrowUnlessOk(accessKey);
     }
 
     private static string EmailName(string address) => EmailPrefix + address.ToLowerInvariant();

@@ -57,7 +57,11 @@ public sealed class BucketImportService
         }
 
         Uri endpoint = S3Fields.Address(request.Url);
-        string owner = await _s3.RunAsync(caller, () => FindOwnerAsync(request.User, cancellation), cancellation);
+        string owner = await _s3.RunAsync(
+            caller,
+            () => _s3.FindOwnerAsync(request.User, "buckets", cancellation),
+            cancellation
+        );
         var import = new S3Import(_s3.Client, _s3.Options, TimeProvider.System);
         foreach (string there in request.Buckets)
         {
@@ -108,17 +112,4 @@ public sealed class BucketImportService
             RemovedThere = report.RemovedThere,
             Problems = { report.Problems },
         };
-
-    private async Task<string> FindOwnerAsync(string? user, CancellationToken cancellation)
-    {
-        if (user is not null)
-        {
-            return (await _s3.Users.FindAsync(S3Fields.User(user), cancellation))?.FullId
-                ?? throw S3UserService.NoUser(user);
-        }
-
-        return await _s3.Users.ListAsync(cancellation, most: 2) is [var only]
-            ? only.FullId
-            : throw S3Fields.Invalid("name the user who gets the buckets: --user ID; see 'storage s3 user ls'.");
-    }
 }

@@ -52,6 +52,20 @@ internal sealed class S3Context(ServiceContext context)
         }
     }
 
+    /// <summary>The full id of the user who gets what is imported; without a name, the cluster's only user.</summary>
+    public async Task<string> FindOwnerAsync(string? user, string what, CancellationToken cancellation)
+    {
+        if (user is not null)
+        {
+            return (await Users.FindAsync(S3Fields.User(user), cancellation))?.FullId
+                ?? throw S3UserService.NoUser(user);
+        }
+
+        return await Users.ListAsync(cancellation, most: 2) is [var only]
+            ? only.FullId
+            : throw S3Fields.Invalid($"name the user who gets the {what}: --user ID; see 'storage s3 user ls'.");
+    }
+
     /// <summary>Runs a removal. Unless it must exist, something that is gone counts as removed.</summary>
     public static async Task RemoveAsync(bool mustExist, Func<Task> removal)
     {

@@ -162,6 +162,36 @@ public sealed class S3UserService
             cancellation
         );
 
+    /// <summary>Makes the users, groups, service accounts and policies of a MinIO those of a user's IAM.</summary>
+    public Task<S3IdentityImport> ImportIdentitiesAsync(
+        ImportS3IdentitiesRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string? named = request.User.Length > 0 ? request.User : null;
+                string user = await _s3.FindOwnerAsync(named, "identities", cancellation);
+                IdentityImportReport report = await _s3.Admin.ImportIdentitiesAsync(
+                    user,
+                    request.Archive.ToByteArray(),
+                    cancellation
+                );
+                return new S3IdentityImport
+                {
+                    User = user,
+                    Users = report.Users,
+                    Groups = report.Groups,
+                    Policies = report.Policies,
+                    Keys = report.Keys,
+                    Problems = { report.Problems },
+                };
+            },
+            cancellation
+        );
+
     /// <summary>Gives a user a policy, in place of one of the same name.</summary>
     public Task<Empty> SetPolicyAsync(SetS3PolicyRequest request, Caller caller, CancellationToken cancellation) =>
         _s3.RunAsync(
@@ -356,13 +386,26 @@ public sealed class S3UserService
             ? new() { AccessKey = pair.AccessKey, SecretKey = pair.SecretKey }
             : new() { AccessKey = pair.AccessKey };
 
-    private static S3KeyState Describe(KeyState key) =>
-        new()
+    private static S3KeyState Describe(KeyState key)
+    {
+        var state = new S3KeyState
         {
             AccessKey = key.AccessKey,
             Active = key.IsActive,
             Created = TextOf(key.Created),
         };
+        if (key.Expires is { } end)
+        {
+            state.Expires = TextOf(end);
+        }
+
+        if (key.Policy is not null)
+        {
+            state.Policy = key.Policy;
+        }
+
+        return state;
+    }
 
     private static S3IamIdentity Describe(AccountIdentity identity) =>
         new()

@@ -43,5 +43,8 @@ public static class S3UserText
             ? $"user {user.FullId} is suspended; gateways refuse it within 10 seconds"
             : $"user {user.FullId} is resumed; gateways serve it within 10 seconds";
 
-    private static string StateOf(S3KeyState key) => $"{(key.Active ? "active" : "inactive")}, made {key.Created}";
+    private static string StateOf(S3KeyState key) =>
+        $"{(key.Active ? "active" : "inactive")}, made {key.Created}"
+        + (key.HasExpires ? $", until {key.Expires}" : "")
+        + (key.HasPolicy ? ", narrowed by a policy" : "");
 }

@@ -1,0 +1,15 @@
+namespace Storage.S3.Users;
+
+/// <summary>What an account has of another store's identities after their import.</summary>
+/// <param name="Users">IAM users.</param>
+/// <param name="Groups">Groups.</param>
+/// <param name="Policies">Named policies.</param>
+/// <param name="Keys">Keys of users and service accounts, also inactive ones.</param>
+/// <param name="Problems">What was not carried over as it was, and why; without secrets.</param>
+public sealed record IdentityImportReport(
+    int Users,
+    int Groups,
+    int Policies,
+    int Keys,
+    IReadOnlyList<string> Problems
+);

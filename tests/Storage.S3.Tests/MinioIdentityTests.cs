@@ -1,0 +1,180 @@
+using Storage.Cluster;
+using Storage.S3.Tests.Kit;
+using Storage.S3.Users;
+using Xunit;
+
+namespace Storage.S3.Tests;
+
+/// <summary>MinIO's identities become those of the account bob. The soak <c>minio</c> asks a real MinIO.</summary>
+public sealed class MinioIdentityTests : IAsyncLifetime
+{
+    private static readonly string[] s_keys =
+    [
+        "ann",
+        "off",
+        "idle",
+        "heir",
+        "reader",
+        "nothing",
+        "expired",
+        "stopped",
+        "of-off",
+        "of-root",
+    ];
+
+    private readonly Dictionary<string, string> _files = MinioFiles.Sample();
+    private AccountWorld _world = null!;
+
+    public async Task InitializeAsync()
+    {
+        _world = await AccountWorld.CreateAsync();
+        await _world.Bob.DoAsync("PUT /box/k", "data");
+    }
+
+    public Task DisposeAsync() => Task.CompletedTask;
+
+    [Fact]
+    public async Task EachKeyMayDoWhatItCouldThere()
+    {
+        IdentityImportReport report = await ImportAsync();
+        Assert.Equal((3, 2, 2, 9), (report.Users, report.Groups, report.Policies, report.Keys));
+        Assert.Equal(["policy no vault", "user root"], report.Problems.Select(line => line.Split(':')[0]));
+        await _world.World.CollectAllAsync();
+        Assert.Equal("ann heir reader", await WhoMayAsync("GET /box/k"));
+        Assert.Equal("ann heir", await WhoMayAsync("PUT /box/k"));
+        Assert.Equal("", await WhoMayAsync("PUT /box/vault/k"));
+        Assert.Equal("", await WhoMayAsync("PUT /box/k", "x-amz-acl: public-read"));
+
+        await _world.Admin.AddKeyAsync("bob", new("root", MinioFiles.Secret), default);
+        await ImportAsync();
+        Assert.Equal("of-root", await WhoMayAsync("PUT /box/vault/k"));
+        Assert.Equal(403, (await As("of-root").TryCallAsync("iam", "CreateAccessKey")).Status);
+        Assert.Equal(403, (await As("ann").TryCallAsync("iam", "CreateAccessKey")).Status);
+    }
+
+    [Fact]
+    public async Task ASessionKeepsThePolicyAndTheEndOfItsKey()
+    {
+        Edit("svcaccts", "1970-01-01T00:00:00Z", $"{DateTime.UtcNow.AddMinutes(5):O}");
+        await ImportAsync();
+        RawClient session = As("reader").With(await As("reader").CallAsync("sts", "GetSessionToken"));
+        Assert.Equal((200, 403), (await session.StatusAsync("GET /box/k"), await session.StatusAsync("PUT /box/k")));
+
+        var clock = new TestClock(TimeSpan.FromMinutes(6), 1);
+        session = session with { Gateway = new(_world.World.Cluster, _world.World.Options, clock, _world.Log) };
+        Assert.Equal("ExpiredToken", RawClient.Find(await session.SendAsync("GET /box/k"), "Code"));
+    }
+
+    [Fact]
+    public async Task MiniosOwnRulesHoldOnlyInTheAccountsBuckets()
+    {
+        Edit("policies", "['*'],'Resource':['~*']", "['s3:Get*','s3:PutObject'],'Resource':['~box/*','~far/*']");
+        await ImportAsync();
+        foreach ((RawClient owner, string bucket) in new[] { (_world.Bob, "open"), (_world.Alice, "far") })
+        {
+            await owner.DoAsync("PUT /" + bucket);
+            await owner.DoAsync(
+                $"PUT /{bucket}?policy",
+                AccountWorld.Policy("{'Effect':'Allow','Principal':'*','Action':'s3:???Object','Resource':'*'}")
+            );
+        }
+
+        Assert.Equal("", await WhoMayAsync("PUT /open/k"));
+        Assert.Equal("ann heir", await WhoMayAsync("PUT /far/k"));
+        Assert.Equal("ann heir", await WhoMayAsync("PUT /box/k", "x-amz-tagging: a=b"));
+        Assert.Equal("", await WhoMayAsync("PUT /far/k", "x-amz-tagging: a=b"));
+        Assert.Equal("", await WhoMayAsync("DELETE /box/k?tagging"));
+        Assert.Equal("ann heir reader", await WhoMayAsync("GET /box/missing"));
+        Assert.Equal("", await WhoMayAsync("GET /far/missing"));
+        Assert.Equal("ann heir reader", await WhoMayAsync("GET /"));
+        Assert.DoesNotContain("<Name>open", (await As("ann").DoAsync("GET /")).Text, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("policies", "'Condition'", "'Unheard'", "", "group staff")]
+    [InlineData("policies", "'no vault'", "'other'", "", "group staff")]
+    [InlineData("policies", "~box/vault/", "~box/${jwt:sub}/", "", "policy no vault: the resource")]
+    [InlineData("users", "'idle'", "'ANN'", "", "user ann")]
+    [InlineData("svcaccts", "'claims':{}", "'claims':{'sub':'x'}", "ann", "key heir")]
+    [InlineData("svcaccts", "'groups':null", "'groups':['paused']", "ann", "key heir")]
+    [InlineData("svcaccts", "'Resource'", "'Unheard'", "ann heir", "key reader")]
+    [InlineData("svcaccts", "'heir'", "'other'", "ann reader", "key heir: it is deactivated")]
+    public async Task WhatALaterExportCannotCarryOverEndsAndIsNamed(
+        string file,
+        string old,
+        string text,
+        string readers,
+        string problem
+    )
+    {
+        await ImportAsync();
+        Edit(file, old, text);
+        Assert.Contains((await ImportAsync()).Problems, line => line.StartsWith(problem, StringComparison.Ordinal));
+        Assert.Equal(readers, await WhoMayAsync("GET /box/k"));
+    }
+
+    [Fact]
+    public async Task WhatOthersHaveIsNotTakenOver()
+    {
+        await _world.Bob.CallAsync("iam", "CreateGroup", "GroupName=staff");
+        await Assert.ThrowsAsync<S3AdminException>(ImportAsync);
+        Assert.Equal("", RawClient.Find(await _world.Bob.CallAsync("iam", "ListPolicies", "Scope=Local"), "Policies"));
+        await _world.Bob.CallAsync("iam", "DeleteGroup", "GroupName=staff");
+
+        await _world.Admin.AddKeyAsync("alice", new("heir", MinioFiles.Secret), default);
+        Assert.StartsWith("key heir: somebody else", (await ImportAsync()).Problems[0], StringComparison.Ordinal);
+        Assert.Equal("alice", RawClient.Find(await As("heir").CallAsync("sts", "GetCallerIdentity"), "Account"));
+    }
+
+    [Fact]
+    public async Task NothingIsImportedWhileOlderGatewaysMayServe()
+    {
+        _world.World.Cluster.SetLevel(FormatLevel.Gateways);
+        await Assert.ThrowsAsync<S3AdminException>(ImportAsync);
+    }
+
+    [Fact]
+    public async Task AnImportThatIsCutOffGrantsNoMoreAndEndsWhenItIsRepeated()
+    {
+        bool wasCut = true;
+        for (int write = 0; wasCut; write++)
+        {
+            await InitializeAsync();
+            var mortal = new MortalClient(_world.World.Cluster, write, Fate.DiesAfter);
+            var admin = new S3Admin(mortal, _world.World.Options, TimeProvider.System);
+            Exception? failure = await Record.ExceptionAsync(() =>
+                admin.ImportIdentitiesAsync("bob", MinioFiles.Zip(_files), default).AsTask()
+            );
+            wasCut = mortal.IsReached;
+            Assert.Equal(wasCut, failure is ObjectDisposedException);
+            Assert.Equal("", await WhoMayAsync("PUT /box/vault/k"));
+            Assert.Equal(9, (await ImportAsync()).Keys);
+            Assert.Equal("ann heir reader", await WhoMayAsync("GET /box/k"));
+        }
+    }
+
+    private void Edit(string file, string old, string text) =>
+        _files[file] = _files[file].Replace(old, text, StringComparison.Ordinal);
+
+    private Task<IdentityImportReport> ImportAsync() =>
+        _world.Admin.ImportIdentitiesAsync("bob", MinioFiles.Zip(_files), default).AsTask();
+
+    private RawClient As(string key) => new(_world.NewGateway(), key, MinioFiles.Secret);
+
+    private async Task<string> WhoMayAsync(string request, params string[] headers)
+    {
+        S3Gateway gateway = _world.NewGateway();
+        List<string> allowed = [];
+        foreach (string key in s_keys)
+        {
+            int status = await new RawClient(gateway, key, MinioFiles.Secret).StatusAsync(request, "", headers);
+            if (status != 403)
+            {
+                Assert.Equal(request.EndsWith("missing", StringComparison.Ordinal) ? 404 : 200, status);
+                allowed.Add(key);
+            }
+        }
+
+        return string.Join(' ', allowed);
+    }
+}
