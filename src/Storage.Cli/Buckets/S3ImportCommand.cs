@@ -15,8 +15,7 @@ internal static class S3ImportCommand
         var address = new Argument<string>("URL") { Description = "The other store: http://HOST:PORT." };
         var buckets = new Option<string[]>("--bucket")
         {
-            Description = "A bucket there; may be given several times.",
-            Required = true,
+            Description = "A bucket there; may be given several times. Default: all that the keys may see.",
         };
         var to = new Option<string?>("--to") { Description = "The bucket's name here; default the same." };
         var user = new Option<string?>("--user")
@@ -34,6 +33,7 @@ internal static class S3ImportCommand
         return new Verb(
             "import",
             "Moves buckets here from another S3 store; start it again to go on after a stop.",
+            "storage s3 import http://old:9000",
             "storage s3 import http://old:9000 --bucket photos",
             "storage s3 import http://old:9000 --bucket photos --to pictures --user alice --credentials old.ini"
         )
@@ -72,7 +72,7 @@ internal static class S3ImportCommand
                         )
                         {
                             progress.EndBucket();
-                            Show(run, result);
+                            Show(run, result, isAlone: request.Buckets.Count == 1);
                             ended.Add(result);
                         }
 
@@ -88,11 +88,16 @@ internal static class S3ImportCommand
                             + "start the command again."
                     );
                 }
+
+                if (!run.Json && request.Buckets.Count != 1)
+                {
+                    run.Out.WriteLine($"All {results.Count} buckets are here. The other store is not needed any more.");
+                }
             }
         );
     }
 
-    private static void Show(Invocation run, BucketImport result)
+    private static void Show(Invocation run, BucketImport result, bool isAlone)
     {
         foreach (string problem in result.Problems)
         {
@@ -108,7 +113,8 @@ internal static class S3ImportCommand
                     + (result.ChangedHere > 0 ? $"; {result.ChangedHere} were replaced or removed here since" : "")
                     + (result.RemovedThere > 0 ? $"; {result.RemovedThere} more are no longer listed there" : "")
                     + (result.Differences > 0 ? $"; {result.Differences} are missing or differ" : "")
-                    + (result.Complete ? ". Both buckets were compared. The other store is not needed any more." : ".")
+                    + (result.Complete ? ". Both buckets were compared." : ".")
+                    + (result.Complete && isAlone ? " The other store is not needed any more." : "")
             );
         }
     }

@@ -27,6 +27,7 @@ public sealed class StoreClient(
 
     private volatile BucketAddress _address = address;
     private volatile bool _isRegionKnown;
+    private volatile bool _isMinio;
     private long _clockSkewTicks;
     private long _lastNotice;
 
@@ -35,6 +36,9 @@ public sealed class StoreClient(
 
     /// <summary>The region that signatures name now.</summary>
     public string Region => _address.Region;
+
+    /// <summary>Whether the store has called itself MinIO in a successful answer.</summary>
+    internal bool IsMinio => _isMinio;
 
     /// <summary>Hears why a request keeps failing while it is repeated, at most every 15 seconds.</summary>
     public Action<string>? Notice { get; init; }
@@ -165,6 +169,11 @@ public sealed class StoreClient(
         if (exchange.Message.IsSuccessStatusCode)
         {
             _isRegionKnown = true;
+            if (!_isMinio && exchange.Message.Headers.Server.Any(server => server.Product?.Name == "MinIO"))
+            {
+                _isMinio = true;
+            }
+
             return exchange;
         }
 

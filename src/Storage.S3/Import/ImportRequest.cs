@@ -25,6 +25,9 @@ public sealed record ImportRequest(
     /// locks the keys may not read.</summary>
     public bool AcceptsUnverified { get; init; }
 
+    /// <summary>Stop once clients can use the bucket here. A later run copies the data.</summary>
+    public bool ListsOnly { get; init; }
+
     /// <summary>Hears why requests to the other store are being repeated; or null.</summary>
     public Action<string>? Notice { get; init; }
 }

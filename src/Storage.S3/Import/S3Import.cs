@@ -9,6 +9,8 @@ using Storage.S3.Protocol;
 using Storage.S3.Remote;
 using Storage.S3.Users;
 using Storage.S3Client;
+using Storage.S3Client.Credentials;
+using Storage.S3Client.Listing;
 
 namespace Storage.S3.Import;
 
@@ -81,6 +83,27 @@ public sealed class S3Import
         }
     }
 
+    /// <summary>Lists the buckets of another store.</summary>
+    /// <param name="endpoint">The store, <c>http://HOST:PORT</c>.</param>
+    /// <param name="keys">Who asks.</param>
+    /// <param name="region">The region that the store expects.</param>
+    /// <param name="notice">Hears why requests are being repeated.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The names of those that the keys may see, in order.</returns>
+    /// <exception cref="IOException">The store refuses, or does not answer.</exception>
+    public ValueTask<string[]> ListBucketsAsync(
+        Uri endpoint,
+        StoreKeys keys,
+        string region,
+        Action<string> notice,
+        CancellationToken cancellation
+    )
+    {
+        string origin = endpoint.GetLeftPart(UriPartial.Authority);
+        var address = new StoreAddress(origin, "", region, keys.AccessKey, keys.SecretKey, keys.SessionToken);
+        return StoreLister.ListAsync(new RemoteBucket(address, _time, Policy, notice).Client, cancellation);
+    }
+
     private async Task<ImportReport> ImportAsync(
         ImportRequest request,
         Action<ImportProgress> tell,
@@ -112,6 +135,7 @@ public sealed class S3Import
             // A bucket is equal to itself, and whoever then removed "the other one" would lose all.
             bool mayBeItself =
                 request.Bucket == request.SourceBucket
+                && !store.Client.IsMinio
                 && (
                     request.SessionToken is not null
                     || await callers.FindSecretAsync(wanted.AccessKey, "", cancellation) == wanted.SecretKey
@@ -130,6 +154,16 @@ public sealed class S3Import
             await lister.RunAsync(claim, tell, cancellation);
             await settings.CompleteAsync(target, claim, cancellation);
             await claim.WriteAsync(claim.Source with { IsListed = true }, cancellation);
+        }
+
+        if (request.ListsOnly)
+        {
+            ImportSource listed = claim.Source;
+            var progress = new ImportProgress(true, listed.Objects, listed.Bytes, 0, 0)
+            {
+                HasGaps = listed.Failed.Length > 0,
+            };
+            return new ImportReport(progress, 0, [.. listed.SettingsLeft ?? [], .. listed.Failed], IsComplete: false);
         }
 
         var copier = new ImportCopier(source, store, target, problems, _data, _secret, _time)

@@ -1,6 +1,7 @@
 using System.Text;
 using System.Xml.Linq;
 using Storage.S3.Access;
+using Storage.S3.Access.Minio;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Encryption;
@@ -121,7 +122,7 @@ internal sealed class SourceSettings(BucketStore buckets, RemoteBucket store, Ve
         {
             try
             {
-                if (await ReadChangeAsync(name, target.Bucket, cancellation) is not { } change)
+                if (await ReadChangeAsync(name, target.Bucket, left, cancellation) is not { } change)
                 {
                     continue;
                 }
@@ -157,6 +158,7 @@ internal sealed class SourceSettings(BucketStore buckets, RemoteBucket store, Ve
     private async ValueTask<Func<BucketSettings, BucketSettings>?> ReadChangeAsync(
         string name,
         BucketRecord bucket,
+        List<string> left,
         CancellationToken cancellation
     )
     {
@@ -172,7 +174,15 @@ internal sealed class SourceSettings(BucketStore buckets, RemoteBucket store, Ve
                 return null;
             }
 
-            string text = Encoding.UTF8.GetString(policy);
+            string original = Encoding.UTF8.GetString(policy);
+            string? text = store.Client.IsMinio
+                ? MinioPolicy.Translate(original, PolicyKind.Bucket, note => left.Add($"{name}: {note}"))
+                : original;
+            if (text is null)
+            {
+                return null;
+            }
+
             return settings =>
             {
                 BucketPolicy.Check(text, bucket.Name, settings);

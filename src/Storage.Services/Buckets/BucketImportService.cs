@@ -1,15 +1,13 @@
 using System.Runtime.CompilerServices;
 using Storage.Contracts;
-using Storage.S3.Backend;
 using Storage.S3.Import;
-using Storage.S3.Protocol;
 using Storage.S3Client.Credentials;
 
 namespace Storage.Services;
 
 /// <summary>Buckets to move here from another S3 store.</summary>
 /// <param name="Url">The other store, <c>http://HOST:PORT</c>.</param>
-/// <param name="Buckets">The names of the buckets there.</param>
+/// <param name="Buckets">The names of the buckets there; none for all that the keys may see.</param>
 /// <param name="Keys">Gives the keys of the other store; it is asked again for each bucket.</param>
 /// <param name="Region">The region that the other store expects.</param>
 public sealed record ImportBucketsRequest(string Url, IReadOnlyList<string> Buckets, IKeySource Keys, string Region)
@@ -27,7 +25,8 @@ public sealed record ImportBucketsRequest(string Url, IReadOnlyList<string> Buck
     /// <summary>Is told how far the bucket of a name here is; called on any thread.</summary>
     public Action<string, ImportProgress> Progress { get; init; } = static (_, _) => { };
 
-    /// <summary>Is told why requests for the bucket of a name here are repeated; called on any thread.</summary>
+    /// <summary>Is told news of the bucket of a name here, or of the store at an address, such as why requests are
+    /// repeated; called on any thread.</summary>
     public Action<string, string> Notice { get; init; } = static (_, _) => { };
 }
 
@@ -51,9 +50,9 @@ public sealed class BucketImportService
     )
     {
         await _s3.Rights.RequireOperatorAsync(caller, cancellation);
-        if (request.To is not null && request.Buckets.Count > 1)
+        if (request.To is not null && request.Buckets.Count != 1)
         {
-            throw S3Fields.Invalid("--to names one bucket: import the others by themselves.");
+            throw S3Fields.Invalid("--to names one bucket: give it by --bucket, and import the others by themselves.");
         }
 
         Uri endpoint = S3Fields.Address(request.Url);
@@ -62,54 +61,10 @@ public sealed class BucketImportService
             () => _s3.FindOwnerAsync(request.User, "buckets", cancellation),
             cancellation
         );
-        var import = new S3Import(_s3.Client, _s3.Options, TimeProvider.System);
-        foreach (string there in request.Buckets)
+        var import = new StoreImport(_s3, request, endpoint, owner, caller);
+        await foreach (BucketImport result in import.RunAsync(cancellation))
         {
-            yield return await _s3.RunAsync(caller, () => ImportOneAsync(there), cancellation);
-        }
-
-        async Task<BucketImport> ImportOneAsync(string there)
-        {
-            string here = request.To ?? there;
-            StoreKeys keys = await request.Keys.GetAsync(cancellation);
-            var pair = new AccessKeyPair(keys.AccessKey, keys.SecretKey);
-            var one = new ImportRequest(endpoint, there, here, owner, pair, request.Region)
-            {
-                SessionToken = keys.SessionToken,
-                AcceptsUnverified = request.AcceptUnverified,
-                Notice = text => request.Notice(here, text),
-            };
-            try
-            {
-                return Describe(here, await import.RunAsync(one, now => request.Progress(here, now), cancellation));
-            }
-            catch (Exception error) when (error is InvalidOperationException or S3Exception or IOException)
-            {
-                return request.Buckets.Count == 1
-                    ? throw new ServiceException(ErrorCode.Refused, error.Message, error)
-                    : new BucketImport
-                    {
-                        Bucket = here,
-                        Failed = true,
-                        Problems = { error.Message },
-                    };
-            }
+            yield return result;
         }
     }
-
-    private static BucketImport Describe(string bucket, ImportReport report) =>
-        new()
-        {
-            Bucket = bucket,
-            Complete = report.IsComplete,
-            Objects = report.Progress.Objects,
-            Bytes = report.Progress.Bytes,
-            ObjectsHere = report.Progress.ObjectsHere,
-            BytesHere = report.Progress.BytesHere,
-            NotCompared = report.NotCompared,
-            Differences = report.Differences,
-            ChangedHere = report.ChangedHere,
-            RemovedThere = report.RemovedThere,
-            Problems = { report.Problems },
-        };
 }
