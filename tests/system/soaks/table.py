@@ -281,6 +281,18 @@ def soaks(seed: int) -> list[Soak]:
             [BOTO3, disk(10)],
         ),
         Soak(
+            "minio",
+            "[SEED]",
+            "Moves a real MinIO by the manual, and compares what its keys may do there and here.",
+            [Run(3, [seed])],
+            [
+                BOTO3,
+                program("minio", "install minio-server from conda-forge"),
+                program("mc", "install minio-client from conda-forge"),
+                disk(5),
+            ],
+        ),
+        Soak(
             "proxmox",
             "[TEST…]",
             "Runs the Proxmox plugin under Proxmox's own libraries, with guests.",
