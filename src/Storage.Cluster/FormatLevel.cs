@@ -110,6 +110,12 @@ public static class FormatLevel
     /// the requests of their holders.</summary>
     public const byte S3NamedPolicies = SickDisks;
 
+    /// <summary>Clients may listen to a bucket; older gateways would not tell them of their changes.</summary>
+    public const byte BucketListeners = SickDisks;
+
+    /// <summary>REDUCED_REDUNDANCY needs no pool; older gateways would refuse the parts of such an upload.</summary>
+    public const byte ReducedRedundancy = SickDisks;
+
     /// <summary>Objects may have ranges that are lost; older OSDs would serve those as zeroes.</summary>
     public const byte LostRanges = SickDisks;
 

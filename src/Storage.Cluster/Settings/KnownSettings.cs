@@ -310,6 +310,24 @@ public static class KnownSettings
             "Writes that have waited for those objects get their turn."
         );
 
+    public static Setting<string[]> CorsOrigins { get; } =
+        Declare(
+            "s3_cors_origins",
+            Origins(),
+            "",
+            "origins whose pages may use the buckets that have no CORS rules of their own",
+            "A page of any other site could read the public buckets of a private network."
+        );
+
+    public static Setting<TimeSpan> DrainTime { get; } =
+        Declare(
+            "s3_drain_time",
+            Seconds(0, 15),
+            "0",
+            "a gateway that is told to stop serves on for so long, and tells load balancers that it is not ready",
+            "Without a load balancer, the wait would only make restarts slower."
+        );
+
     public static Setting<TimeSpan> LifecycleDay { get; } =
         Declare(
             "s3_lifecycle_day",
@@ -317,6 +335,15 @@ public static class KnownSettings
             "86400",
             "what lifecycle rules take for a day",
             "Only tests want a shorter one."
+        );
+
+    public static Setting<string> Region { get; } =
+        Declare(
+            "s3_region",
+            RegionName(),
+            "",
+            "the only region that signatures and new buckets may name",
+            "Applications that come from other stores sign with all kinds of regions."
         );
 
     public static Setting<string> StorageClasses { get; } =

@@ -104,6 +104,22 @@ internal static class SettingValues
             (AreClasses(text), text)
         );
 
+    public static SettingValues<string> RegionName() =>
+        new("", "NAME", "is a name of up to 63 letters, digits, hyphens and underscores, as eu-central-1", text =>
+            (text.Length is > 0 and <= 63 && text.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_'), text)
+        );
+
+    public static SettingValues<string[]> Origins() =>
+        new(
+            "",
+            "ORIGIN,... or *",
+            "is * or names origins in lower case and without a path, as https://app.example.org,https://*.example.com",
+            text =>
+                text.Split(',', StringSplitOptions.TrimEntries) is var origins && origins.All(IsOrigin)
+                    ? (true, origins)
+                    : (false, [])
+        );
+
     public static SettingValues<TrustedProxies?> Proxies() =>
         new(
             "",
@@ -127,6 +143,15 @@ internal static class SettingValues
                 && server is { Scheme: "udp" or "tcp" or "tls", Port: > 0, PathAndQuery: "/", UserInfo: "" }
                     ? (true, server)
                     : default
+        );
+
+    // Browsers send an origin in lower case and without a last slash, so any other spelling would never match.
+    private static bool IsOrigin(string text) =>
+        text == "*"
+        || (
+            text.Count(c => c == '*') <= 1
+            && text.Split("://") is [{ Length: > 0 } scheme, { Length: > 0 } host]
+            && (scheme + host).All(c => char.IsAsciiLetterLower(c) || char.IsAsciiDigit(c) || "-_.:*[]".Contains(c))
         );
 
     private static bool AreClasses(string text)
