@@ -55,6 +55,7 @@ internal static class Recipes
     public static string ForBucket(Visit visit, string bucket) => $"{Aws(visit)} s3 ls s3://{bucket}";
 
     private static string Aws(Visit visit) =>
-        $"aws --region {visit.Cluster.S3Region} --endpoint-url {S3Endpoint(visit)}"
+        $"aws --region {KnownSettings.Region.In(visit.View.Map, visit.Cluster.S3Region)}"
+        + $" --endpoint-url {S3Endpoint(visit)}"
         + (visit.View.Context.Home.Node is null ? "" : " --ca-bundle ca-cert.pem");
 }

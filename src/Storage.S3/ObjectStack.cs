@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Storage.Client;
+using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Encryption;
@@ -26,6 +27,7 @@ internal sealed class ObjectStack
     {
         Options = options;
         Time = time;
+        Region = new GatewayRegion(client, options.Region);
         IndexPool = Pool.OfIndex(client, options, time);
         Buckets = new BucketStore(IndexPool, options, time);
         Quotas = new QuotaKeeper(IndexPool, users, new OwnedBuckets(IndexPool), time);
@@ -53,6 +55,8 @@ internal sealed class ObjectStack
     internal S3Options Options { get; }
 
     internal TimeProvider Time { get; }
+
+    internal GatewayRegion Region { get; }
 
     internal Pool IndexPool { get; }
 

@@ -62,14 +62,14 @@ public sealed partial class S3Gateway
         _iam = new IamRequests(iam, new StsService(iam, options, time), _sns.Actions);
         _users = iam.Users;
         _callers = iam.Callers;
-        _signatures = new SignatureV4(options.Region, time, _callers.FindSecretAsync);
+        _stack = new ObjectStack(client, _users, kms, _sns, options, time, logger);
+        _signatures = new SignatureV4(options.Region, time, _callers.FindSecretAsync) { Regions = _stack.Region };
         _oldSignatures = new SignatureV2(options, time, _callers.FindSecretAsync);
 
-        _stack = new ObjectStack(client, _users, kms, _sns, options, time, logger);
         var handlers = new OperationHandlers(_stack, _callers, _sns);
         _dispatcher = new OperationDispatcher(_stack.Buckets, handlers);
         _lists = new AccessListRequest(_users);
-        _forms = new FormRequests(_dispatcher, _callers, _lists, options, time);
+        _forms = new FormRequests(_dispatcher, _callers, _lists, _stack.Region, time);
         _websites = new WebsiteRequests(_stack.Buckets, _lists, _dispatcher, handlers.Reads);
         _background = new BackgroundWork(_stack, _callers, logger);
         _release = new MemoryRelease(Memory, time, Release);

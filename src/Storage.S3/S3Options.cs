@@ -15,7 +15,8 @@ public sealed record S3Options
     /// <summary>PEM file of the certificate's private key; null if it is in the same file.</summary>
     public string? CertificateKey { get; init; }
 
-    /// <summary>Region that signatures name. Default <c>us-east-1</c>, which clients assume.</summary>
+    /// <summary>The region in ARNs, which clients are also told unless the setting <c>s3_region</c> fixes another.
+    /// Default <c>us-east-1</c>, which clients assume.</summary>
     public string Region { get; init; } = "us-east-1";
 
     /// <summary>

@@ -16,7 +16,7 @@ public sealed class BucketRequestTests(GatewayFixture gateway) : IClassFixture<G
     [InlineData(
         "",
         "<CreateBucketConfiguration><LocationConstraint>eu-west-1</LocationConstraint></CreateBucketConfiguration>",
-        400
+        200
     )]
     [InlineData(
         "",

@@ -24,6 +24,7 @@ public sealed class OtherStoreLinkTests : IAsyncLifetime
     {
         await _here.InitializeAsync();
         await _there.InitializeAsync();
+        _there.Cluster.SetForGateways("s3_region", "us-east-1");
         _proxy = new FaultyProxy(_there.Endpoint);
     }
 

@@ -21,6 +21,7 @@ public sealed class PermissionTableTests
         CreateBucket | PUT /$B-new | x-amz-grant-read: id=third | | CreateBucket PutBucketAcl
         CreateBucket | PUT /$B-new | x-amz-object-ownership: ObjectWriter | | CreateBucket PutBucketOwnershipControls
         CreateBucket | PUT /$B-new | $LOCKS | | CreateBucket PutBucketObjectLockConfiguration PutBucketVersioning
+        CreateBucket | PUT /$B-new | | tagged | CreateBucket TagResource
         HeadBucket | HEAD /$B | | | ListBucket
         DeleteBucket | DELETE /$B | | | DeleteBucket | BucketNotEmpty
         ListObjects | GET /$B | | | ListBucket
@@ -185,6 +186,7 @@ public sealed class PermissionTableTests
         ["locks"] = Xml("ObjectLockConfiguration ObjectLockEnabled", "Enabled"),
         ["cors"] = Xml("CORSConfiguration CORSRule", Xml("AllowedMethod", "GET") + Xml("AllowedOrigin", "*")),
         ["tags"] = Xml("Tagging TagSet Tag", Xml("Key", "a") + Xml("Value", "b")),
+        ["tagged"] = Xml("CreateBucketConfiguration Tags Tag", Xml("Key", "a") + Xml("Value", "b")),
         ["logging"] = "<BucketLoggingStatus/>",
         ["notification"] = "<NotificationConfiguration/>",
         ["keys"] = Xml("Delete Object Key", "k"),

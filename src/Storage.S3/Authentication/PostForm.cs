@@ -140,7 +140,7 @@ internal sealed class PostForm
 /// <param name="time">The clock.</param>
 /// <param name="findSecret">Finds an access key's secret, or null.</param>
 internal sealed class PostSignature(
-    string region,
+    GatewayRegion region,
     TimeProvider time,
     Func<string, string, CancellationToken, ValueTask<string?>> findSecret
 )
@@ -242,7 +242,7 @@ internal sealed class PostSignature(
         if (
             Need(fields, "x-amz-algorithm") != "AWS4-HMAC-SHA256"
             || scope.Length < 5
-            || scope[^3] != region
+            || !region.Takes(scope[^3])
             || scope[^2] != "s3"
             || scope[^1] != "aws4_request"
             || !Need(fields, "x-amz-date").StartsWith(scope[^4], StringComparison.Ordinal)
@@ -250,12 +250,17 @@ internal sealed class PostSignature(
         {
             throw new S3Exception(
                 S3Error.InvalidArgument,
-                $"x-amz-credential must be KEY/DATE/{region}/s3/aws4_request, with the date of x-amz-date."
+                $"x-amz-credential must be KEY/DATE/{region.Name}/s3/aws4_request, with the date of x-amz-date."
             );
         }
 
         string accessKey = string.Join('/', scope[..^4]);
-        byte[] key = SignatureV4.KeyOf(await SecretOfAsync(fields, accessKey, cancellation), scope[^4], region, "s3");
+        byte[] key = SignatureV4.KeyOf(
+            await SecretOfAsync(fields, accessKey, cancellation),
+            scope[^4],
+            scope[^3],
+            "s3"
+        );
         return SignatureV4.SignaturesEqual(SignatureV4.Sign(key, policy), Need(fields, "x-amz-signature"))
             ? accessKey
             : throw new S3Exception(S3Error.SignatureDoesNotMatch);

@@ -73,6 +73,9 @@ public sealed class SignatureV4(
     private readonly ConcurrentDictionary<(string Secret, string Date, string Region, string Service), byte[]> _keys =
         new();
 
+    /// <summary>Decides which regions count; without it, only the constructor's does.</summary>
+    internal GatewayRegion? Regions { get; init; }
+
     /// <summary>Checks a request's signature.</summary>
     /// <param name="request">The request; its body is not read.</param>
     /// <param name="form">The body of a request on another service than S3, which is signed whole; else null.</param>
@@ -316,15 +319,16 @@ public sealed class SignatureV4(
         }
 
         // The other services have no regions here; and some clients of S3 name none.
-        if (claim.Region != region && claim.Region.Length > 0 && !isForm)
+        if (claim.Region.Length > 0 && !isForm && !(Regions?.Takes(claim.Region) ?? claim.Region == region))
         {
             // Clients take the region from here and sign again.
+            string expected = Regions?.Name ?? region;
             throw new S3Exception(
                 S3Error.AuthorizationHeaderMalformed,
-                $"The authorization header is malformed; the region '{claim.Region}' is wrong; expecting '{region}'"
+                $"The authorization header is malformed; the region '{claim.Region}' is wrong; expecting '{expected}'"
             )
             {
-                Details = [("Region", region)],
+                Details = [("Region", expected)],
             };
         }
 

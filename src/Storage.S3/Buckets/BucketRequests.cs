@@ -1,5 +1,6 @@
 using System.Xml.Linq;
 using Storage.S3.Access;
+using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
@@ -9,9 +10,22 @@ using Storage.S3.Users;
 namespace Storage.S3.Buckets;
 
 /// <summary>Requests on buckets as a whole: list, create, head and remove.</summary>
-internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, S3Options options)
+internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, GatewayRegion region, S3Options options)
 {
     private const int LargestConfiguration = 64 << 10;
+    private const string HasTagsFact = "new bucket has tags";
+
+    private static readonly Occasion s_withTags = new("with tags", (access, _, _) =>
+        access.Facts?.GetValueOrDefault(HasTagsFact) == "true"
+    );
+
+    /// <summary>What the tags of a new bucket need. AWS asks only for the first; without the second, a caller could get
+    /// round a Deny that was written when there was no other way to tag a bucket.</summary>
+    internal static Need[] NeedsOfTags =>
+        [
+            new(Permission.OfBucket("TagResource"), s_withTags),
+            new(Permission.OfBucket("PutBucketTagging") with { IsGivenUnlessDenied = true }, s_withTags),
+        ];
 
     internal async Task ListBucketsAsync(S3Call call)
     {
@@ -19,7 +33,7 @@ internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, S3
         string token = call.Query("continuation-token");
         string after = token.Length > 0 ? S3Xml.FromToken(token) : "";
         int limit = call.Limit("max-buckets", int.MaxValue);
-        bool here = call.Query("bucket-region").Length == 0 || call.Query("bucket-region") == options.Region;
+        bool here = call.Query("bucket-region").Length == 0 || call.Query("bucket-region") == region.Name;
         List<(string Name, DateTimeOffset Created)> list =
             here && !call.Caller.IsAnonymous ? await buckets.ListAsync(call.Owner, call.Cancellation) : [];
         list = call.Access.Visible(list, bucket => bucket.Name);
@@ -56,26 +70,31 @@ internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, S3
     }
 
     /// <summary>What conditions may ask of the document of CreateBucket.</summary>
-    internal static async ValueTask<Dictionary<string, string>> FactsOfNewAsync(S3Call call) =>
-        new()
+    internal static async ValueTask<Dictionary<string, string>> FactsOfNewAsync(S3Call call)
+    {
+        XElement? configuration = await ConfigurationOfAsync(call);
+        return new()
         {
-            ["s3:locationconstraint"] = await ConfigurationOfAsync(call) is { } configuration
-                ? S3Xml.Child(configuration, "LocationConstraint") ?? ""
-                : "",
+            ["s3:locationconstraint"] = configuration is null
+                ? ""
+                : S3Xml.Child(configuration, "LocationConstraint") ?? "",
+            [HasTagsFact] = TagsOf(configuration).Length > 0 ? "true" : "",
         };
+    }
 
     /// <summary>Serves CreateBucket.</summary>
     internal async Task CreateAsync(S3Call call)
     {
         string name = call.Access.Bucket;
         using QuotaReservation room = await quotas.ReserveBucketAsync(call.Owner, name, call.Cancellation);
-        if (await ConfigurationOfAsync(call) is { } configuration)
+        XElement? configuration = await ConfigurationOfAsync(call);
+        if (configuration is not null)
         {
             CheckConfiguration(configuration);
         }
 
         await CheckHostAsync(call, name);
-        BucketSettings? settings = await SettingsOfAsync(call);
+        BucketSettings? settings = await SettingsOfAsync(call, TagsOf(configuration));
         await buckets.CreateAsync(name, call.Owner, call.Cancellation, settings);
         if (settings is not null)
         {
@@ -87,7 +106,7 @@ internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, S3
 
     internal Task HeadAsync(S3Call call)
     {
-        call.Response.Headers["x-amz-bucket-region"] = options.Region;
+        call.Response.Headers["x-amz-bucket-region"] = region.Name;
         return Task.CompletedTask;
     }
 
@@ -102,33 +121,45 @@ internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, S3
             ? S3Xml.Parse(body)
             : null;
 
+    private static XElement[] TagsOf(XElement? configuration) =>
+        configuration is null ? [] : [.. S3Xml.Children(configuration, "Tags").Elements()];
+
     // The caller may have had the bucket before. A good answer would then promise a protection that it lacks.
     private static void ExpectSettings(BucketRecord bucket, BucketSettings wanted)
     {
         BucketSettings found = bucket.Settings;
         if (
             (wanted.Documents.ContainsKey(ObjectLock.Setting) && !found.Documents.ContainsKey(ObjectLock.Setting))
-            || (
-                wanted.Documents.TryGetValue(Ownership.Setting, out string? rule)
-                && found.Documents.GetValueOrDefault(Ownership.Setting) != rule
-            )
+            || Differs(Ownership.Setting)
+            || Differs(TagSet.Setting)
         )
         {
             throw new S3Exception(
                 new S3Error(
                     "BucketAlreadyOwnedByYou",
                     409,
-                    "You have this bucket already, without the object lock or the ownership that the request asks "
-                        + "for. Set them with PutObjectLockConfiguration and PutBucketOwnershipControls."
+                    "You have this bucket already, without the object lock, the ownership or the tags that the "
+                        + "request asks for. Set them with PutObjectLockConfiguration, PutBucketOwnershipControls "
+                        + "and PutBucketTagging."
                 )
             );
         }
+
+        bool Differs(string setting) =>
+            wanted.Documents.TryGetValue(setting, out string? text)
+            && found.Documents.GetValueOrDefault(setting) != text;
     }
 
-    // What the headers say of a new bucket; null for nothing.
-    private static async ValueTask<BucketSettings?> SettingsOfAsync(S3Call call)
+    // What the request says of a new bucket; null for nothing.
+    private static async ValueTask<BucketSettings?> SettingsOfAsync(S3Call call, XElement[] tags)
     {
         BucketSettings settings = BucketSettings.None;
+        if (tags.Length > 0)
+        {
+            XElement tagging = S3Xml.Element("Tagging", S3Xml.Element("TagSet", tags.AsEnumerable()));
+            settings = settings.With(TagSet.Setting, SettingTable.Check(TagSet.Setting, tagging, settings));
+        }
+
         if (ObjectLock.IsAskedFor(call.Header(ObjectLock.EnabledHeader)))
         {
             settings = ObjectLock.Enable(settings);
@@ -163,6 +194,16 @@ internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, S3
 
         foreach (XElement setting in configuration.Elements().Where(setting => setting.Value.Length > 0))
         {
+            if (setting.Name.LocalName == "Tags")
+            {
+                if (!setting.HasElements && !string.IsNullOrWhiteSpace(setting.Value))
+                {
+                    throw new S3Exception(S3Error.MalformedXml, "Tags holds elements Tag, each with Key and Value.");
+                }
+
+                continue;
+            }
+
             if (setting.Name.LocalName != "LocationConstraint")
             {
                 throw new S3Exception(
@@ -175,11 +216,11 @@ internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, S3
             }
 
             // The AWS CLI sends "aws-global" when its user has chosen no region.
-            if (setting.Value != options.Region && setting.Value != "aws-global")
+            if (!region.Takes(setting.Value) && setting.Value != "aws-global")
             {
                 throw new S3Exception(
                     S3Error.IllegalLocationConstraint,
-                    $"The {setting.Value} location constraint is not this gateway's region, {options.Region}."
+                    $"The {setting.Value} location constraint is not this gateway's region, {region.Name}."
                 );
             }
         }

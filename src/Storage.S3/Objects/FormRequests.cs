@@ -12,7 +12,7 @@ internal sealed class FormRequests(
     OperationDispatcher dispatcher,
     ICallerDirectory callers,
     AccessListRequest lists,
-    S3Options options,
+    GatewayRegion region,
     TimeProvider time
 )
 {
@@ -37,7 +37,7 @@ internal sealed class FormRequests(
         "x-amz-signature",
     ];
 
-    private readonly PostSignature _signature = new(options.Region, time, callers.FindSecretAsync);
+    private readonly PostSignature _signature = new(region, time, callers.FindSecretAsync);
 
     /// <summary>The refusal of a POST to a bucket that is no form.</summary>
     internal static S3Exception NoForm() =>

@@ -15,17 +15,22 @@ internal readonly record struct StorageClass(string? Name, long Pool)
     /// pool.</summary>
     internal bool TakesTransitionFrom(string? source) =>
         source != Name
-        && (this is not { Name: StorageClasses.IntelligentTiering, Pool: 0 } || source is null or "STANDARD_IA");
+        && (
+            this is not { Name: StorageClasses.IntelligentTiering, Pool: 0 }
+            || source is null or "STANDARD_IA" or StorageClasses.ReducedRedundancy
+        );
 }
 
 /// <summary>The storage classes that there are: the cluster's setting <c>s3_storage_classes</c> names each with its
 /// pool, as <c>STANDARD_IA=cold,GLACIER=archive</c>. Data that is stored stays where it is when that changes.
 /// Unless the setting names it, INTELLIGENT_TIERING exists in the buckets whose pool has tiers, and means that
-/// pool.</summary>
+/// pool. Likewise REDUCED_REDUNDANCY is only a label on objects that are stored as STANDARD ones are; as at AWS, no
+/// lifecycle rule moves objects to it.</summary>
 internal sealed class StorageClasses(Pool data)
 {
     internal const string Standard = "STANDARD";
     internal const string IntelligentTiering = "INTELLIGENT_TIERING";
+    internal const string ReducedRedundancy = "REDUCED_REDUNDANCY";
 
     private const string Header = "x-amz-storage-class";
 
@@ -39,8 +44,8 @@ internal sealed class StorageClasses(Pool data)
     internal StorageClass OfPart(UploadRecord upload) =>
         FindNamed(upload.StorageClass)
         ?? (
-            upload.StorageClass == IntelligentTiering
-                ? new StorageClass(IntelligentTiering, 0)
+            upload.StorageClass is IntelligentTiering or ReducedRedundancy
+                ? new StorageClass(upload.StorageClass, 0)
                 : throw new S3Exception(S3Error.InvalidStorageClass)
         );
 
@@ -48,6 +53,12 @@ internal sealed class StorageClasses(Pool data)
     /// <exception cref="S3Exception">There is none of that name.</exception>
     internal async ValueTask<StorageClass> ExpectAsync(string name, BucketRecord bucket, CancellationToken cancellation)
     {
+        if (name == ReducedRedundancy && FindNamed(name) is null)
+        {
+            await data.ExpectLevelAsync(FormatLevel.ReducedRedundancy, cancellation);
+            return new StorageClass(name, 0);
+        }
+
         StorageClass found = Find(name, bucket)
             ?? throw (
                 name == IntelligentTiering
@@ -66,7 +77,7 @@ internal sealed class StorageClasses(Pool data)
         return found;
     }
 
-    /// <summary>Finds a class that a bucket's objects can have; null if there is none of that name.</summary>
+    /// <summary>Finds a class that a bucket's objects can move to; null if there is none of that name.</summary>
     internal StorageClass? Find(string name, BucketRecord bucket) =>
         FindNamed(name)
         ?? (

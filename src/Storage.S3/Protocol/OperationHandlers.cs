@@ -11,11 +11,11 @@ namespace Storage.S3.Protocol;
 /// <summary>The parts of a gateway that the rows of <see cref="OperationTable"/> hand their requests to.</summary>
 internal sealed class OperationHandlers(ObjectStack stack, ICallerDirectory callers, ITopics topics)
 {
-    internal BucketRequests Buckets { get; } = new(stack.Buckets, stack.Quotas, stack.Options);
+    internal BucketRequests Buckets { get; } = new(stack.Buckets, stack.Quotas, stack.Region, stack.Options);
 
     internal ListRequests Lists { get; } = new(stack.IndexPool);
 
-    internal SettingRequests Settings { get; } = new(stack.Buckets, stack.Classes, stack.Options.Region);
+    internal SettingRequests Settings { get; } = new(stack.Buckets, stack.Classes, stack.Region);
 
     internal AccessRequests Access { get; } = new(stack.Buckets, callers);
 

@@ -100,7 +100,7 @@ internal static class OperationTable
             "PUT",
             Bucket,
             "",
-            [On("CreateBucket"), .. Need.OfNewBucket],
+            [On("CreateBucket"), .. Need.OfNewBucket, .. BucketRequests.NeedsOfTags],
             (h, call, _, _) => h.Buckets.CreateAsync(call),
             headers: $"{s_body} {Lists} x-amz-object-ownership x-amz-bucket-object-lock-enabled"
         ) with

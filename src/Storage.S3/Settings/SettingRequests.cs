@@ -1,4 +1,5 @@
 using System.Xml.Linq;
+using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Lifecycle;
@@ -8,7 +9,7 @@ using Storage.S3.Protocol;
 namespace Storage.S3.Settings;
 
 /// <summary>Sets, reads and removes buckets' settings.</summary>
-internal sealed class SettingRequests(BucketStore buckets, StorageClasses classes, string region)
+internal sealed class SettingRequests(BucketStore buckets, StorageClasses classes, GatewayRegion region)
 {
     private const int LargestDocument = 256 << 10;
 
@@ -24,7 +25,7 @@ internal sealed class SettingRequests(BucketStore buckets, StorageClasses classe
     }
 
     /// <summary>Answers as for a bucket on which nothing was set.</summary>
-    internal Task AnswerUnsetAsync(S3Call call) => BucketDefaults.AnswerAsync(call, region);
+    internal Task AnswerUnsetAsync(S3Call call) => BucketDefaults.AnswerAsync(call, region.Name);
 
     private Task GetAsync(S3Call call, BucketRecord bucket, BucketSetting setting) =>
         bucket.Settings.Document(setting.Name) is { } document ? S3Xml.WriteAsync(call.Context, 200, document)

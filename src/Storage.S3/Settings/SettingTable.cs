@@ -82,7 +82,7 @@ internal static class SettingTable
             (document, _) => PublicAccessBlock.Complete(document)
         ),
         new(
-            "tagging",
+            TagSet.Setting,
             S3Action.GetBucketTagging,
             S3Action.PutBucketTagging,
             S3Action.DeleteBucketTagging,

@@ -6,6 +6,8 @@ namespace Storage.S3.Settings;
 /// <summary>Tags of a bucket or an object.</summary>
 internal static class TagSet
 {
+    internal const string Setting = "tagging";
+
     internal static readonly XmlShape Shape = XmlShape.Of("Tagging { TagSet { Tag* { Key Value } } }");
     private const int LongestKey = 128;
     private const int LongestValue = 256;

@@ -131,8 +131,9 @@ public sealed class BucketService
                 }
 
                 OwnedBucket bucket = await _s3.Buckets.FindAsync(S3Fields.Bucket(link.Bucket), cancellation);
+                ObjectLink inRegion = link with { Region = KnownSettings.Region.In(_s3.Client.Map, link.Region) };
                 return await _s3.Users.FindAsync(bucket.Owner, cancellation) is { Keys: [var keys, ..] }
-                    ? link.Sign(keys, DateTimeOffset.UtcNow)
+                    ? inRegion.Sign(keys, DateTimeOffset.UtcNow)
                     : throw new ServiceException(
                         ErrorCode.Refused,
                         $"the bucket's owner {bucket.Owner} has no key to sign a link with: give that user a key."

@@ -15,6 +15,8 @@ internal sealed record RawClient(S3Gateway Gateway, string AccessKey = "", strin
 {
     internal string Host { get; init; } = "s3.test";
 
+    internal string Region { get; init; } = "us-east-1";
+
     internal static RawClient Of(S3Gateway gateway, S3User user) =>
         new(gateway, user.Keys[0].AccessKey, user.Keys[0].SecretKey);
 
@@ -82,7 +84,7 @@ internal sealed record RawClient(S3Gateway Gateway, string AccessKey = "", strin
 
     private static string Now() => DateTime.UtcNow.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture);
 
-    private static string ScopeOf(string time, string service) => $"{time[..8]}/us-east-1/{service}/aws4_request";
+    private string ScopeOf(string time, string service) => $"{time[..8]}/{Region}/{service}/aws4_request";
 
     private static string Hash(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
 
