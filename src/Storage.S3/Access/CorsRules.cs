@@ -21,11 +21,13 @@ internal sealed class CorsRules
 
     private readonly Rule[] _rules;
 
-    private CorsRules(XElement document) =>
+    internal CorsRules(XElement document) =>
         _rules = [.. S3Xml.Children(document, "CORSRule").Select(rule => new Rule(rule))];
 
-    private static CorsRules? Of(BucketSettings settings) =>
-        settings.Read(Setting, text => new CorsRules(XElement.Parse(text, LoadOptions.PreserveWhitespace)));
+    // The request's feature is the cluster's default.
+    private static CorsRules? Of(HttpContext context, BucketRecord? bucket) =>
+        bucket?.Settings.Read(Setting, text => new CorsRules(XElement.Parse(text, LoadOptions.PreserveWhitespace)))
+        ?? context.Features.Get<CorsRules>();
 
     /// <summary>Refuses rules that cannot be.</summary>
     internal static void Check(XElement document)
@@ -53,7 +55,7 @@ internal sealed class CorsRules
 
     /// <summary>Answers a browser that asks before it sends a request.</summary>
     /// <exception cref="S3Exception">The request would not be allowed, or nothing was asked.</exception>
-    internal static void AnswerPreflight(HttpContext context, BucketRecord bucket)
+    internal static void AnswerPreflight(HttpContext context, BucketRecord? bucket)
     {
         IHeaderDictionary headers = context.Request.Headers;
         string[] wanted = Split(headers[WantedHeaders].ToString());
@@ -62,7 +64,7 @@ internal sealed class CorsRules
             throw new S3Exception(S3Error.BadRequest, $"A preflight asks for at most {MostWantedHeaders} headers.");
         }
 
-        CorsRules rules = Of(bucket.Settings)
+        CorsRules rules = Of(context, bucket)
             ?? throw new S3Exception(S3Error.AccessForbidden, "CORSResponse: CORS is not enabled for this bucket.");
         Rule rule = rules.Find(headers.Origin.ToString(), headers[WantedMethod].ToString(), wanted)
             ?? throw new S3Exception(
@@ -86,11 +88,11 @@ internal sealed class CorsRules
     }
 
     /// <summary>Adds what a browser needs to hand an answer to the page that asked.</summary>
-    internal static void Write(HttpContext context, BucketRecord bucket)
+    internal static void Write(HttpContext context, BucketRecord? bucket)
     {
         IHeaderDictionary headers = context.Request.Headers;
         string method = headers[WantedMethod].ToString();
-        Of(bucket.Settings)
+        Of(context, bucket)
             ?.Find(headers.Origin.ToString(), method.Length > 0 ? method : context.Request.Method, [])
             ?.Write(context, []);
     }

@@ -36,6 +36,9 @@ internal struct MatchBudget
 
     private sealed record RequestSteps(long Count);
 
+    /// <summary>Gives a request that never ends its whole budget again.</summary>
+    internal static void Renew(HttpContext request) => request.Features.Set<RequestSteps>(null);
+
     /// <summary>Pays for some characters.</summary>
     /// <exception cref="S3Exception">The budget is used up. The request is denied, because a Deny that was not reached
     /// may have matched.</exception>
