@@ -13,6 +13,7 @@ using Storage.S3.Iam;
 using Storage.S3.Kms;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
+using Storage.S3.Settings;
 using Storage.S3.Sns;
 using Storage.S3.Sts;
 using Storage.S3.Users;
@@ -30,6 +31,7 @@ public sealed partial class S3Gateway
     private readonly ILogger _logger;
     private readonly TimeProvider _time;
     private readonly ForwardedHeaders _forwarded;
+    private readonly DefaultCors _cors;
     private readonly UserStore _users;
     private readonly ICallerDirectory _callers;
     private readonly SignatureV4 _signatures;
@@ -55,6 +57,7 @@ public sealed partial class S3Gateway
         _logger = logger;
         _time = time;
         _forwarded = new ForwardedHeaders(client);
+        _cors = new DefaultCors(client);
 
         var iam = new IamService(client, options, time);
         var kms = new KeyService(client, options, time);
@@ -139,6 +142,7 @@ public sealed partial class S3Gateway
         var outcome = new RequestOutcome();
         using Activity? span = Tracing.IsTurn() ? Tracing.Begin("S3", context.Request.Headers.TraceParent) : null;
         _forwarded.Apply(context);
+        _cors.Attach(context, outcome);
         Introduce(context.Response, requestId);
         context.Features.Set<IUserNames>(_users);
         if (HttpMethods.IsPost(context.Request.Method) || HttpMethods.IsPut(context.Request.Method))
@@ -208,8 +212,7 @@ public sealed partial class S3Gateway
         (string bucketName, string key) = Target(context.Request);
         if (HttpMethods.IsOptions(context.Request.Method))
         {
-            CorsRules.ExpectPreflight(context.Request);
-            CorsRules.AnswerPreflight(context, await _stack.Buckets.FindNowAsync(bucketName, cancellation));
+            await ServePreflightAsync(context, bucketName);
             return;
         }
 
@@ -251,6 +254,17 @@ public sealed partial class S3Gateway
         }
 
         await _dispatcher.ServeAsync(new S3Call(action, context, caller, body, _lists, outcome).To(bucketName, key));
+    }
+
+    private async Task ServePreflightAsync(HttpContext context, string bucketName)
+    {
+        CorsRules.ExpectPreflight(context.Request);
+
+        // Under the cluster's default, a page may also list buckets and make one.
+        bool hasNoBucket =
+            DefaultCors.IsAttached(context)
+            && (bucketName.Length == 0 || !await _stack.Buckets.ExistsAsync(bucketName, context.RequestAborted));
+        CorsRules.AnswerPreflight(context, hasNoBucket ? null : await _stack.Buckets.FindNowAsync(bucketName, context.RequestAborted));
     }
 
     private async Task ServeIamAsync(HttpContext context, RequestOutcome outcome)
@@ -409,6 +423,7 @@ public sealed partial class S3Gateway
         if (unopened is not null)
         {
             CorsRules.Write(context, unopened);
+            DefaultCors.Detach(context);
         }
 
         await S3Xml.WriteErrorAsync(context, answer, requestId);
