@@ -29,6 +29,7 @@ public sealed class S3Process(
     private FaultSocket? _faults;
     private DaemonWeb? _web;
     private GatewayApi? _api;
+    private S3Gateway? _gateway;
     private WebApplication? _server;
     private GatewayRegistration? _registration;
     private Task _upkeep = Task.CompletedTask;
@@ -67,6 +68,7 @@ public sealed class S3Process(
         var gateway = new S3Gateway(loops.Client, options, TimeProvider.System, context.Log);
         _server = S3Server.Build(gateway, options, logging.Apply);
         await _server.StartAsync(CancellationToken.None).ConfigureAwait(false);
+        _gateway = gateway;
         _upkeep = Task.WhenAll(RunAsync(gateway.CollectGarbageAsync), RunAsync(gateway.ReleaseMemoryAsync));
         _api = new GatewayApi(context, _session, "s3", options.Listen);
         _web = new DaemonWeb(context, () => _session.Inner.Map)
@@ -99,6 +101,11 @@ public sealed class S3Process(
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
+        if (_gateway is not null)
+        {
+            await _gateway.DrainAsync(CancellationToken.None).ConfigureAwait(false);
+        }
+
         if (_registration is not null)
         {
             await _registration.DisposeAsync().ConfigureAwait(false);

@@ -9,6 +9,7 @@ using Storage.Reactor.Metrics;
 using Storage.S3.Access;
 using Storage.S3.Authentication;
 using Storage.S3.Backend;
+using Storage.S3.Health;
 using Storage.S3.Iam;
 using Storage.S3.Kms;
 using Storage.S3.Objects;
@@ -45,6 +46,8 @@ public sealed partial class S3Gateway
     private readonly WebsiteRequests _websites;
     private readonly BackgroundWork _background;
     private readonly MemoryRelease _release;
+    private readonly Readiness _readiness;
+    private readonly HealthRequests _health;
 
     /// <summary>Creates a gateway.</summary>
     /// <param name="client">A client that may be called from any thread; see <see cref="LoopObjectClient"/>.</param>
@@ -69,6 +72,8 @@ public sealed partial class S3Gateway
         _signatures = new SignatureV4(options.Region, time, _callers.FindSecretAsync) { Regions = _stack.Region };
         _oldSignatures = new SignatureV2(options, time, _callers.FindSecretAsync);
 
+        _readiness = new Readiness(_stack.IndexPool, options, time);
+        _health = new HealthRequests(_readiness, options);
         var handlers = new OperationHandlers(_stack, _callers, _sns);
         _dispatcher = new OperationDispatcher(_stack.Buckets, handlers);
         _lists = new AccessListRequest(_users);
@@ -127,15 +132,27 @@ public sealed partial class S3Gateway
     public ValueTask<long> CollectGarbageOnceAsync(CancellationToken cancellation) =>
         _background.Garbage.CollectAsync(cancellation);
 
+    /// <summary>Prepares a stop: from now on the health address says that the gateway is not ready, and listeners to
+    /// buckets are ended. Other requests are still served.</summary>
+    /// <param name="cancellation">Ends the waiting.</param>
+    /// <returns>Ends after the cluster's <c>s3_drain_time</c>, in which load balancers can notice.</returns>
+    public Task DrainAsync(CancellationToken cancellation)
+    {
+        _readiness.BeginDrain();
+        return Task.Delay(Cluster.KnownSettings.DrainTime.In(_stack.IndexPool.Client.Map), _time, cancellation);
+    }
+
     /// <summary>Serves one request.</summary>
     /// <param name="context">The request.</param>
     /// <returns>When it is answered.</returns>
+    public Task HandleAsync(HttpContext context) => _health.TryHandle(context) ?? ServeAndRecordAsync(context);
+
     [SuppressMessage(
         "Design",
         "CA1031",
         Justification = "Every failure of a request becomes an answer; the log has the rest."
     )]
-    public async Task HandleAsync(HttpContext context)
+    private async Task ServeAndRecordAsync(HttpContext context)
     {
         string requestId = RandomText.Hex(16);
         DateTimeOffset began = _time.GetUtcNow();
@@ -206,6 +223,12 @@ public sealed partial class S3Gateway
         {
             string path = S3Uri.DecodedPath(context.Request);
             await _websites.HandleAsync(context, site, path.Length > 0 ? path[1..] : path, outcome);
+            return;
+        }
+
+        if (MinioAdminAnswer.IsAskedFor(context.Request))
+        {
+            await MinioAdminAnswer.WriteAsync(context);
             return;
         }
 
