@@ -6,7 +6,7 @@ namespace Storage.Client;
 
 /// <summary>Spares a poller the reads of an object that nobody writes. Give it to one read as
 /// <see cref="OperationContext.Watch"/>, and ask it after that read was carried out. It holds nothing that has to be
-/// released. Used on the client's loop.</summary>
+/// released. Any thread may ask it then; off the client's loop, the answer may be a moment old.</summary>
 [Experimental(NoPromise.Id)]
 public sealed class ObjectWatch
 {

@@ -26,7 +26,16 @@ internal sealed class BackgroundWork
         ObjectData data = stack.Data.Cold;
         _stack = stack;
         var mover = new StorageClassMover(stack.Index, data, time);
-        _lifecycle = new LifecycleRunner(pool, stack.Changes, stack.Uploads, mover, stack.Classes, time, logger);
+        _lifecycle = new LifecycleRunner(
+            pool,
+            stack.Changes,
+            stack.Uploads,
+            mover,
+            stack.Classes,
+            stack.Notifier,
+            time,
+            logger
+        );
         _reports =
         [
             new InventoryWriter(pool, stack.Buckets, callers, stack.Put.StoreReportAsync, time),
@@ -42,7 +51,16 @@ internal sealed class BackgroundWork
         Replicator = new Replicator(
             pool,
             stack.Index,
-            new LocalReplicas(stack.Buckets, stack.Index, stack.Copies, data, stack.Secret, stack.Encryption, time),
+            new LocalReplicas(
+                stack.Buckets,
+                stack.Index,
+                stack.Copies,
+                data,
+                stack.Secret,
+                stack.Encryption,
+                stack.Notifier,
+                time
+            ),
             new RemoteReplicas(new RemoteStores(pool), data, stack.Secret, time),
             time,
             logger

@@ -45,10 +45,12 @@ internal sealed class ObjectStack
         Secret = new ClusterSecret(IndexPool);
         Encryption = new ObjectEncryption(Secret, keys, options.Region);
 
+        Feeds = new FeedKeeper(IndexPool, Buckets, time);
+        Notifier = new Notifier(topics, new FeedWriter(IndexPool, Feeds, time, logger), options.Region, time);
+
         var protocol = new CommitProtocol(Changes, Data, time);
-        Put = new PutHandler(Buckets, Index, protocol, Data, Encryption, Classes, time);
+        Put = new PutHandler(Buckets, Index, protocol, Data, Encryption, Classes, Notifier, time);
         Copies = new ObjectCopies(Index, Buckets, protocol, Data, Encryption, Classes, time);
-        Notifier = new Notifier(topics, options.Region, time);
         Log = new AccessLog(Buckets, Put.StoreReportAsync, options, time, logger);
     }
 
@@ -81,6 +83,8 @@ internal sealed class ObjectStack
     internal PutHandler Put { get; }
 
     internal ObjectCopies Copies { get; }
+
+    internal FeedKeeper Feeds { get; }
 
     internal Notifier Notifier { get; }
 

@@ -9,6 +9,7 @@ using Storage.Reactor.Metrics;
 using Storage.S3.Access;
 using Storage.S3.Authentication;
 using Storage.S3.Backend;
+using Storage.S3.Events;
 using Storage.S3.Health;
 using Storage.S3.Iam;
 using Storage.S3.Kms;
@@ -48,6 +49,7 @@ public sealed partial class S3Gateway
     private readonly MemoryRelease _release;
     private readonly Readiness _readiness;
     private readonly HealthRequests _health;
+    private readonly ListenRequests _listeners;
 
     /// <summary>Creates a gateway.</summary>
     /// <param name="client">A client that may be called from any thread; see <see cref="LoopObjectClient"/>.</param>
@@ -74,7 +76,8 @@ public sealed partial class S3Gateway
 
         _readiness = new Readiness(_stack.IndexPool, options, time);
         _health = new HealthRequests(_readiness, options);
-        var handlers = new OperationHandlers(_stack, _callers, _sns);
+        _listeners = new ListenRequests(_stack, _callers, _readiness);
+        var handlers = new OperationHandlers(_stack, _callers, _sns, _listeners);
         _dispatcher = new OperationDispatcher(_stack.Buckets, handlers);
         _lists = new AccessListRequest(_users);
         _forms = new FormRequests(_dispatcher, _callers, _lists, _stack.Region, time);
@@ -95,6 +98,7 @@ public sealed partial class S3Gateway
         if (!asCeph)
         {
             page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(Memory.InUse);
+            _listeners.Count.WriteMetrics(page);
         }
     }
 
@@ -276,7 +280,8 @@ public sealed partial class S3Gateway
             OperationRouter.ExpectNoOverrides(context.Request);
         }
 
-        await _dispatcher.ServeAsync(new S3Call(action, context, caller, body, _lists, outcome).To(bucketName, key));
+        var call = new S3Call(action, context, caller, body, _lists, outcome) { AccessKey = authenticated.AccessKey };
+        await _dispatcher.ServeAsync(call.To(bucketName, key));
     }
 
     private async Task ServePreflightAsync(HttpContext context, string bucketName)
@@ -287,7 +292,10 @@ public sealed partial class S3Gateway
         bool hasNoBucket =
             DefaultCors.IsAttached(context)
             && (bucketName.Length == 0 || !await _stack.Buckets.ExistsAsync(bucketName, context.RequestAborted));
-        CorsRules.AnswerPreflight(context, hasNoBucket ? null : await _stack.Buckets.FindNowAsync(bucketName, context.RequestAborted));
+        CorsRules.AnswerPreflight(
+            context,
+            hasNoBucket ? null : await _stack.Buckets.FindNowAsync(bucketName, context.RequestAborted)
+        );
     }
 
     private async Task ServeIamAsync(HttpContext context, RequestOutcome outcome)

@@ -39,7 +39,10 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
             .. File.ReadLines(Checkout.PathOf("tests/vectors/s3/operations.txt")).Where(line => line[0] != '#'),
         ];
         string[] served = [.. known.Where(line => Enum.IsDefined(typeof(S3Action), line.Split(' ')[0]))];
-        Assert.Equal(Enum.GetNames<S3Action>().Order(), served.Select(line => line.Split(' ')[0]).Order());
+        Assert.Equal(
+            Enum.GetNames<S3Action>().Order(),
+            served.Select(line => line.Split(' ')[0]).Append(nameof(S3Action.ListenBucketNotification)).Order()
+        );
 
         // Some operations have an older name, too.
         HashSet<string> requests = [.. served.Select(line => line[line.IndexOf(' ', StringComparison.Ordinal)..])];

@@ -73,6 +73,7 @@ public sealed class PermissionTableTests
         GetBucketLogging | GET /$B?logging | | | GetBucketLogging
         PutBucketLogging | PUT /$B?logging | | logging | PutBucketLogging
         GetBucketNotificationConfiguration | GET /$B?notification | | | GetBucketNotification
+        ListenBucketNotification | GET /$B?events=none | | | ListenBucketNotification | InvalidArgument
         PutBucketNotificationConfiguration | PUT /$B?notification | | notification | PutBucketNotification
         GetBucketReplication | GET /$B?replication | | | GetReplicationConfiguration | NotFound
         PutBucketReplication | PUT /$B?replication | | other | PutReplicationConfiguration | MalformedXML

@@ -337,10 +337,12 @@ public sealed class SignatureV4(
             ?? throw new S3Exception(S3Error.InvalidAccessKeyId);
         byte[] key = RememberedKeyOf(secret, claim);
         string scope = $"{claim.Date}/{claim.Region}/{claim.Service}/aws4_request";
-        string canonical = CanonicalRequest(request, claim);
-        string hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(canonical)));
-        string toSign = $"{Algorithm}\n{claim.Timestamp}\n{scope}\n{hash}";
-        if (!SignaturesEqual(Sign(key, toSign), claim.Signature))
+
+        // MinIO's library signs the values of a repeated parameter in the order in which it sends them.
+        if (
+            !Matches(CanonicalRequest(request, claim, sortsValues: true), claim, scope, key)
+            && !Matches(CanonicalRequest(request, claim, sortsValues: false), claim, scope, key)
+        )
         {
             throw new S3Exception(S3Error.SignatureDoesNotMatch);
         }
@@ -357,6 +359,12 @@ public sealed class SignatureV4(
         {
             Service = claim.Service,
         };
+    }
+
+    private static bool Matches(string canonical, Claim claim, string scope, byte[] key)
+    {
+        string hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(canonical)));
+        return SignaturesEqual(Sign(key, $"{Algorithm}\n{claim.Timestamp}\n{scope}\n{hash}"), claim.Signature);
     }
 
     private byte[] RememberedKeyOf(string secret, Claim claim)
@@ -455,12 +463,12 @@ public sealed class SignatureV4(
         }
     }
 
-    private static string CanonicalRequest(HttpRequest request, Claim claim)
+    private static string CanonicalRequest(HttpRequest request, Claim claim, bool sortsValues)
     {
         var text = new StringBuilder();
         text.Append(request.Method).Append('\n');
         text.Append(CanonicalPath(request)).Append('\n');
-        text.Append(CanonicalQuery(request, claim.ByQuery)).Append('\n');
+        text.Append(CanonicalQuery(request, claim.ByQuery, sortsValues)).Append('\n');
         foreach (string name in claim.SignedHeaders)
         {
             text.Append(name).Append(':');
@@ -485,7 +493,7 @@ public sealed class SignatureV4(
         S3Uri.Encode(S3Uri.DecodedPath(request), keepSlash: true);
 
     // Decoded as the server does it: else a signed "a%2Bb" could be sent as "a+b", and be served as "a b".
-    private static string CanonicalQuery(HttpRequest request, bool byQuery)
+    private static string CanonicalQuery(HttpRequest request, bool byQuery, bool sortsValues)
     {
         string raw = request.QueryString.Value ?? "";
         var pairs = new List<(string Name, string Value)>();
@@ -506,12 +514,20 @@ public sealed class SignatureV4(
             );
         }
 
-        pairs.Sort(
-            (a, b) =>
-                string.CompareOrdinal(a.Name, b.Name) is not 0 and var order
-                    ? order
-                    : string.CompareOrdinal(a.Value, b.Value)
-        );
+        if (sortsValues)
+        {
+            pairs.Sort(
+                (a, b) =>
+                    string.CompareOrdinal(a.Name, b.Name) is not 0 and var order
+                        ? order
+                        : string.CompareOrdinal(a.Value, b.Value)
+            );
+        }
+        else
+        {
+            pairs = [.. pairs.OrderBy(pair => pair.Name, StringComparer.Ordinal)];
+        }
+
         return string.Join('&', pairs.Select(pair => $"{pair.Name}={pair.Value}"));
     }
 

@@ -134,7 +134,8 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
         string objectName,
         ObjectOperation operation,
         CancellationToken cancellation,
-        bool evenIfFull = false
+        bool evenIfFull = false,
+        ObjectWatch? watch = null
     )
     {
         long pool = await GetIdAsync(cancellation);
@@ -149,6 +150,7 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
                 new OperationContext(EvenIfFull: evenIfFull)
                 {
                     Use = Use == DataUsage.Stream && !operation.IsWrite ? DataUsage.Background : Use,
+                    Watch = watch,
                 },
                 timeout.Token
             );

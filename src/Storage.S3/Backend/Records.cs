@@ -502,6 +502,7 @@ internal sealed record KeyRecord : IVersioned
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull
 )]
 [JsonSerializable(typeof(ObjectEntry))]
+[JsonSerializable(typeof(ObjectEvent))]
 [JsonSerializable(typeof(Manifest))]
 [JsonSerializable(typeof(Garbage))]
 [JsonSerializable(typeof(Segment))]

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Storage.Cluster;
 using Storage.S3.Access;
 using Storage.S3.Backend;
+using Storage.S3.Events;
 using Storage.S3.Metering;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
@@ -270,9 +271,12 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
                 );
             }
 
+            // Only the record names the feeds. A listener may make its feed in between, hence the second removal.
+            await RemoveFeedsAsync(bucket, cancellation);
             if (await TryRemoveAsync(state, bucket, cancellation))
             {
                 Forget(known.Name);
+                await RemoveFeedsAsync(bucket, cancellation);
                 await _owned.RemoveAsync(bucket, cancellation);
                 await QuotaLedger.OfBucket(pool, bucket, time).RemoveAsync(cancellation);
                 await new SizeMeter(pool, time).CloseAsync(bucket, cancellation);
@@ -283,6 +287,14 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
         }
 
         throw Conflict();
+    }
+
+    private async ValueTask RemoveFeedsAsync(BucketRecord bucket, CancellationToken cancellation)
+    {
+        foreach (FeedMark mark in FeedMark.AllOf(bucket.Settings))
+        {
+            await new BucketFeed(pool, mark).RemoveAsync(cancellation);
+        }
     }
 
     private async ValueTask<bool> TryCreateAsync(

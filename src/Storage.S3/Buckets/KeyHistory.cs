@@ -80,7 +80,7 @@ internal sealed record KeyHistory(string Key, BucketSettings Settings)
             return null;
         }
 
-        if (newest is null || VersionId.OrderOf(newest.Entry) < entry.Order)
+        if (newest is null || IsOlderThan(entry))
         {
             MakeRoom(change, entry);
             if (entry.IsMarker)
@@ -99,6 +99,11 @@ internal sealed record KeyHistory(string Key, BucketSettings Settings)
         change.Store(IndexNames.Version(Key, entry), entry);
         return change;
     }
+
+    /// <summary>Whether a version that <see cref="Add"/> gets would become the key's newest.</summary>
+    internal bool IsOlderThan(ObjectEntry entry) =>
+        (Current ?? (Older.Count > 0 ? Older[0] : null)) is not { } newest
+        || VersionId.OrderOf(newest.Entry) < entry.Order;
 
     /// <summary>Gives a version other data.</summary>
     internal KeyChange Refill(StoredVersion version, ObjectEntry entry)

@@ -58,9 +58,9 @@ internal static class ListedMetadata
         }
     }
 
-    // Clients compare the names with those of MinIO, which spells HTTP's own headers in lower case, and others as
-    // X-Amz-Meta-Name.
-    private static XElement ElementOf(string header, string? value)
+    /// <summary>A header's name as MinIO spells it, with which clients compare: HTTP's own headers in lower case, and
+    /// others as X-Amz-Meta-Name.</summary>
+    internal static string NameOf(string header)
     {
         string name = header.ToLowerInvariant();
         if (name.StartsWith("x-amz-", StringComparison.Ordinal))
@@ -73,6 +73,9 @@ internal static class ListedMetadata
             );
         }
 
-        return S3Xml.Element(XmlConvert.EncodeLocalName(name), S3Xml.Printable(value ?? ""));
+        return name;
     }
+
+    private static XElement ElementOf(string header, string? value) =>
+        S3Xml.Element(XmlConvert.EncodeLocalName(NameOf(header)), S3Xml.Printable(value ?? ""));
 }

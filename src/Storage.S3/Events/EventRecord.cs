@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Net;
 using System.Text.Json;
 using Storage.S3.Backend;
+using Storage.S3.Buckets;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Events;
@@ -10,14 +11,15 @@ namespace Storage.S3.Events;
 /// <param name="RequestId">Its id.</param>
 /// <param name="Client">Its sender's address; null if it did not come over the network.</param>
 /// <param name="IsForm">It is a browser's form.</param>
-internal readonly record struct EventOrigin(string RequestId, IPAddress? Client, bool IsForm);
+/// <param name="UserAgent">The program that has sent it, or empty.</param>
+internal readonly record struct EventOrigin(string RequestId, IPAddress? Client, bool IsForm, string UserAgent = "");
 
 /// <summary>Events as JSON ("Event message structure" of the S3 user guide), after two fields that MinIO's listeners
 /// read.</summary>
 internal static class EventRecord
 {
-    /// <summary>What happened to an object, as rules call it without <c>s3:</c>; null for what none can be
-    /// about.</summary>
+    /// <summary>What happened to an object, as rules and listeners call it without <c>s3:</c>; null for what is no
+    /// event.</summary>
     internal static string? NameOf(EventOrigin origin, S3Action action, TouchedObject touched) =>
         action switch
         {
@@ -27,44 +29,53 @@ internal static class EventRecord
             S3Action.DeleteObject or S3Action.DeleteObjects => touched.IsNewMarker
                 ? "ObjectRemoved:DeleteMarkerCreated"
                 : "ObjectRemoved:Delete",
+            S3Action.GetObject => ObjectEvent.Accessed + "Get",
+            S3Action.HeadObject => ObjectEvent.Accessed + "Head",
             _ => null,
         };
 
-    /// <summary>Describes an event.</summary>
-    /// <param name="origin">The request that caused it.</param>
-    /// <param name="outcome">What became of the request.</param>
-    /// <param name="name">What <see cref="NameOf"/> returned.</param>
-    /// <param name="ruleId">The rule that asks for it.</param>
-    /// <param name="touched">The object.</param>
-    /// <param name="region">The gateway's region.</param>
-    /// <param name="now">The time.</param>
-    internal static byte[] Write(
-        EventOrigin origin,
-        RequestOutcome outcome,
-        string name,
-        string ruleId,
-        TouchedObject touched,
+    /// <summary>Describes an event for a topic, on behalf of the rule that asks for it.</summary>
+    internal static byte[] ForTopic(ObjectEvent what, BucketRecord bucket, string region, string ruleId) =>
+        Write(what, bucket, region, ruleId, shown: null);
+
+    /// <summary>Describes an event as MinIO's clients expect it from a stream: its name begins with <c>s3:</c>, its key
+    /// is not encoded, and it has its sender and those headers of the object that are to be shown.</summary>
+    internal static byte[] ForListener(
+        ObjectEvent what,
+        BucketRecord bucket,
         string region,
-        DateTimeOffset now
+        Dictionary<string, string> shown
+    ) => Write(what, bucket, region, "", shown);
+
+    private static byte[] Write(
+        ObjectEvent what,
+        BucketRecord bucket,
+        string region,
+        string ruleId,
+        Dictionary<string, string>? shown
     )
     {
-        BucketRecord bucket = outcome.Bucket!;
+        bool isForListener = shown is not null;
         using var text = new MemoryStream();
         using (var writer = new Utf8JsonWriter(text))
         {
             writer.WriteStartObject();
-            writer.WriteString("EventName", "s3:" + name);
-            writer.WriteString("Key", $"{bucket.Name}/{touched.Key}");
+            if (!isForListener)
+            {
+                writer.WriteString("EventName", "s3:" + what.Name);
+                writer.WriteString("Key", $"{bucket.Name}/{what.Key}");
+            }
+
             writer.WriteStartArray("Records");
             writer.WriteStartObject();
             writer.WriteString("eventVersion", "2.2");
             writer.WriteString("eventSource", "aws:s3");
             writer.WriteString("awsRegion", region);
-            writer.WriteString("eventTime", S3Xml.Time(now));
-            writer.WriteString("eventName", name);
-            Write(writer, "userIdentity", "principalId", outcome.Access!.Caller.Account);
-            Write(writer, "requestParameters", "sourceIPAddress", $"{origin.Client}");
-            Write(writer, "responseElements", "x-amz-request-id", origin.RequestId);
+            writer.WriteString("eventTime", S3Xml.Time(what.Time));
+            writer.WriteString("eventName", isForListener ? "s3:" + what.Name : what.Name);
+            Write(writer, "userIdentity", "principalId", what.Account);
+            Write(writer, "requestParameters", "sourceIPAddress", what.Client);
+            Write(writer, "responseElements", "x-amz-request-id", what.RequestId);
             writer.WriteStartObject("s3");
             writer.WriteString("s3SchemaVersion", "1.0");
             writer.WriteString("configurationId", ruleId);
@@ -73,8 +84,16 @@ internal static class EventRecord
             Write(writer, "ownerIdentity", "principalId", bucket.Owner);
             writer.WriteString("arn", "arn:aws:s3:::" + bucket.Name);
             writer.WriteEndObject();
-            WriteObject(writer, touched, now);
+            WriteObject(writer, what, isForListener ? what.Key : S3Uri.Encode(what.Key, keepSlash: true), shown);
             writer.WriteEndObject();
+            if (isForListener)
+            {
+                writer.WriteStartObject("source");
+                writer.WriteString("host", what.Client);
+                writer.WriteString("userAgent", what.UserAgent);
+                writer.WriteEndObject();
+            }
+
             writer.WriteEndObject();
             writer.WriteEndArray();
             writer.WriteEndObject();
@@ -83,22 +102,39 @@ internal static class EventRecord
         return text.ToArray();
     }
 
-    private static void WriteObject(Utf8JsonWriter writer, TouchedObject touched, DateTimeOffset now)
+    private static void WriteObject(
+        Utf8JsonWriter writer,
+        ObjectEvent what,
+        string key,
+        Dictionary<string, string>? shown
+    )
     {
         writer.WriteStartObject("object");
-        writer.WriteString("key", S3Uri.Encode(touched.Key, keepSlash: true));
-        if (touched.Entry is { } entry)
+        writer.WriteString("key", key);
+        if (what.Entry is { } entry)
         {
             writer.WriteNumber("size", entry.Size);
             writer.WriteString("eTag", entry.ETag);
         }
 
-        if (touched.VersionId is { } version)
+        if (shown is { Count: > 0 })
+        {
+            writer.WriteString("contentType", shown.GetValueOrDefault("Content-Type", ""));
+            writer.WriteStartObject("userMetadata");
+            foreach ((string name, string value) in shown)
+            {
+                writer.WriteString(ListedMetadata.NameOf(name), value);
+            }
+
+            writer.WriteEndObject();
+        }
+
+        if (what.VersionId is { } version)
         {
             writer.WriteString("versionId", version);
         }
 
-        writer.WriteString("sequencer", now.Ticks.ToString("X16", CultureInfo.InvariantCulture));
+        writer.WriteString("sequencer", what.Time.Ticks.ToString("X16", CultureInfo.InvariantCulture));
         writer.WriteEndObject();
     }
 

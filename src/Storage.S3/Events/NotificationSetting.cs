@@ -18,7 +18,8 @@ internal sealed record NotificationRule(string Id, string Topic, string[] Events
     // A line with the ARN and the incarnation, for each topic whose owner's incarnation is not 0.
     private const string OwnersSetting = "notification owners";
 
-    private static readonly string[] s_known =
+    /// <summary>The events that a rule may name.</summary>
+    internal static readonly string[] Known =
     [
         "s3:ObjectCreated:*",
         "s3:ObjectCreated:Put",
@@ -33,7 +34,7 @@ internal sealed record NotificationRule(string Id, string Topic, string[] Events
     internal static readonly XmlShape Shape = XmlShape.Of(
         $$"""
         NotificationConfiguration { TopicConfiguration* {
-            Id? Topic Event+={{string.Join('|', s_known)}}
+            Id? Topic Event+={{string.Join('|', Known)}}
             Filter? { S3Key? { FilterRule* { Name=prefix|suffix|Prefix|Suffix Value } } }
         } }
         """

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
+using Storage.S3.Events;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
 using Storage.S3.Replication;
@@ -17,6 +18,7 @@ internal sealed partial class LifecycleRunner(
     Multipart uploads,
     StorageClassMover mover,
     StorageClasses classes,
+    Notifier notifier,
     TimeProvider time,
     ILogger logger
 ) : IBucketChore
@@ -198,7 +200,15 @@ internal sealed partial class LifecycleRunner(
             change.Expect(IndexNames.Change(found.Entry), []);
         }
 
-        return await changes.TryCommitAsync(run.Bucket, change, cancellation);
+        bool isDone = await changes.TryCommitAsync(run.Bucket, change, cancellation);
+
+        // A mirror would take the end of an older version for the end of the object.
+        if (isDone && isObject)
+        {
+            await notifier.TellListenersAsync(run.Bucket, key, change.Result);
+        }
+
+        return isDone;
     }
 
     // Since the listing, the owner may have written the key again, changed its tags, or restored an old version by

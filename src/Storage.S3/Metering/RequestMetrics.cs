@@ -33,7 +33,12 @@ internal sealed class RequestMetrics
             _buckets.Clear();
         }
 
-        (_durations.GetValueOrDefault(action) ?? (_durations[action] = new LatencyBuckets())).Add(took);
+        // How long a listener stays is no latency.
+        if (action != S3Action.ListenBucketNotification)
+        {
+            (_durations.GetValueOrDefault(action) ?? (_durations[action] = new LatencyBuckets())).Add(took);
+        }
+
         _buckets[(bucket.Owner, bucket.Name)] = _buckets.GetValueOrDefault((bucket.Owner, bucket.Name)).Plus(done);
         _all = _all.Plus(done);
     }

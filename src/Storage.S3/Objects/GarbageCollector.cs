@@ -7,6 +7,7 @@ using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
+using Storage.S3.Events;
 using Storage.S3.Import;
 using Storage.S3.Protocol;
 using Storage.S3.Users;
@@ -187,8 +188,14 @@ internal sealed partial class GarbageCollector(
         }
 
         ILookup<string, int> ranges = shards.ToLookup(IndexLayout.BucketIdOf, IndexLayout.GenerationOf);
+        var feeds = new FeedKeeper(index, new BucketStore(index, options, time), time);
         foreach (BucketRecord bucket in remains.Living)
         {
+            foreach (FeedMark mark in FeedMark.AllOf(bucket.Settings))
+            {
+                await TryAsync(bucket.Name, () => feeds.TrimAsync(bucket, mark, cancellation));
+            }
+
             await TryAsync(bucket.Name, () => ReshardAsync(bucket.Name, [.. ranges[bucket.Id]], cancellation));
         }
 

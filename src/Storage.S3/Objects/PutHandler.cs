@@ -4,6 +4,7 @@ using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Encryption;
+using Storage.S3.Events;
 using Storage.S3.Lifecycle;
 using Storage.S3.Protocol;
 using Storage.S3.Users;
@@ -18,6 +19,7 @@ internal sealed class PutHandler(
     ObjectData data,
     ObjectEncryption encryption,
     StorageClasses classes,
+    Notifier notifier,
     TimeProvider time
 )
 {
@@ -151,7 +153,8 @@ internal sealed class PutHandler(
             _ => "text/plain",
         };
         using var body = PayloadReader.Unsigned(new MemoryStream(content), content.Length);
-        await StoreAsync(await buckets.FindNowAsync(bucket, cancellation), key, contentType, body, cancellation);
+        BucketRecord target = await buckets.FindNowAsync(bucket, cancellation);
+        await notifier.TellListenersAsync(target, key, await StoreAsync(target, key, contentType, body, cancellation));
     }
 
     /// <summary>Refuses a body whose length is unknown or too large, before any of it is read.</summary>

@@ -9,7 +9,12 @@ using Storage.S3.Settings;
 namespace Storage.S3.Protocol;
 
 /// <summary>The parts of a gateway that the rows of <see cref="OperationTable"/> hand their requests to.</summary>
-internal sealed class OperationHandlers(ObjectStack stack, ICallerDirectory callers, ITopics topics)
+internal sealed class OperationHandlers(
+    ObjectStack stack,
+    ICallerDirectory callers,
+    ITopics topics,
+    ListenRequests listeners
+)
 {
     internal BucketRequests Buckets { get; } = new(stack.Buckets, stack.Quotas, stack.Region, stack.Options);
 
@@ -24,6 +29,8 @@ internal sealed class OperationHandlers(ObjectStack stack, ICallerDirectory call
     internal InventoryRequests Inventories { get; } = new(stack.Buckets, callers);
 
     internal NotificationRequests Notifications { get; } = new(stack.Buckets, topics);
+
+    internal ListenRequests Listeners { get; } = listeners;
 
     internal ReplicationRequests Replication { get; } =
         new(stack.Buckets, new RemoteStores(stack.IndexPool), callers, stack.Time);

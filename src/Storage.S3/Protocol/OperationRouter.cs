@@ -38,7 +38,10 @@ internal static class OperationRouter
             };
         if (ParameterRules.Apply(operation, scope, request) is { } name)
         {
-            throw NotImplemented($"{what} with the query parameter '{name}'", "Parameter", name);
+            // MinIO's client would not show the text of a NotImplemented.
+            throw scope == Service && request.Query.ContainsKey("events")
+                ? new S3Exception(S3Error.InvalidRequest, "A listener has to name one bucket.")
+                : NotImplemented($"{what} with the query parameter '{name}'", "Parameter", name);
         }
 
         if (operation is null)

@@ -380,6 +380,19 @@ internal static class OperationTable
             Notifications,
             headers: s_body
         ),
+        // Events show the names of objects, so whoever is denied a listing gets none.
+        Row(
+            ListenBucketNotification,
+            "GET",
+            Bucket,
+            "events",
+            [On("ListenBucketNotification"), Permission.ListBucket with { IsGivenUnlessDenied = true }],
+            (h, call, bucket, _) => h.Listeners.HandleAsync(call, bucket),
+            "prefix suffix ping"
+        ) with
+        {
+            Optional = [Permission.GetObject],
+        },
         Row(GetBucketReplication, "GET", Bucket, "replication", [On("GetReplicationConfiguration")], Replicas),
         Row(
             PutBucketReplication,

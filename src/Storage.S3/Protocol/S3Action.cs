@@ -89,4 +89,7 @@ internal enum S3Action
     CompleteMultipartUpload,
     AbortMultipartUpload,
     ListParts,
+
+    // MinIO's addition to the API.
+    ListenBucketNotification,
 }

@@ -27,6 +27,9 @@ internal sealed record S3Call(
     /// <summary>The upload that it continues; null if there is no such upload, or it is about something else.</summary>
     internal UploadRecord? Upload { get; init; }
 
+    /// <summary>The key that has signed its headers or its address; else empty.</summary>
+    internal string AccessKey { get; init; } = "";
+
     /// <summary>A visitor of a website has sent it.</summary>
     internal bool IsOfWebsite { get; init; }
 

@@ -2,6 +2,7 @@ using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Encryption;
+using Storage.S3.Events;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
@@ -19,6 +20,7 @@ internal sealed class LocalReplicas(
     ObjectData data,
     ClusterSecret secret,
     ObjectEncryption encryption,
+    Notifier notifier,
     TimeProvider time
 )
 {
@@ -172,6 +174,12 @@ internal sealed class LocalReplicas(
 
                 if (await index.TryCommitAsync(target, change, Due, cancellation))
                 {
+                    // A version that arrives after a newer one does not change what a mirror should have.
+                    if (history.IsOlderThan(entry))
+                    {
+                        await notifier.TellListenersAsync(target, history.Key, change.Result);
+                    }
+
                     return true;
                 }
 

@@ -17,6 +17,9 @@ internal sealed record RawClient(S3Gateway Gateway, string AccessKey = "", strin
 
     internal string Region { get; init; } = "us-east-1";
 
+    /// <summary>Changes each request just before the gateway gets it.</summary>
+    internal Action<HttpContext>? Prepare { get; init; }
+
     internal static RawClient Of(S3Gateway gateway, S3User user) =>
         new(gateway, user.Keys[0].AccessKey, user.Keys[0].SecretKey);
 
@@ -126,6 +129,7 @@ internal sealed record RawClient(S3Gateway Gateway, string AccessKey = "", strin
 
         using var answer = new MemoryStream();
         context.Response.Body = answer;
+        Prepare?.Invoke(context);
         await Gateway.HandleAsync(context);
         await context.Response.CompleteAsync();
         return new WireAnswer(

@@ -1,0 +1,138 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+using Storage.Reactor;
+using Storage.S3.Backend;
+using Storage.S3.Protocol;
+
+namespace Storage.S3.Events;
+
+/// <summary>Writes a gateway's events to the feeds of their buckets. Events that come during one write share the next.
+/// Where events could not be written, it leaves a gap as soon as it can. Safe for concurrent use.</summary>
+internal sealed partial class FeedWriter(Pool pool, FeedKeeper keeper, TimeProvider time, ILogger logger)
+{
+    private const int MostAttempts = 1000;
+    private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
+
+    // The next batch of each feed that is being written. Also the lock.
+    private readonly Dictionary<FeedMark, Batch> _waiting = [];
+
+    /// <summary>Stores the events of one request, if anybody listens. Reads are not waited for.</summary>
+    /// <returns>False if the listeners may know neither of the events nor of their loss.</returns>
+    internal async ValueTask<bool> TryAddAsync(BucketRecord bucket, ObjectEvent[] events)
+    {
+        bool isRead = events is [{ IsRead: true }, ..];
+        if (
+            events.Length == 0
+            || FeedMark.Of(bucket.Settings, isRead ? FeedMark.Reads : FeedMark.Changes) is not { } mark
+        )
+        {
+            return true;
+        }
+
+        byte[][] encoded = Array.ConvertAll(events, one => one.Encode());
+        Batch batch;
+        bool isFirst;
+        lock (_waiting)
+        {
+            isFirst = !_waiting.ContainsKey(mark);
+            batch = isFirst ? _waiting[mark] = new Batch() : _waiting[mark];
+            if (batch.Events.Count >= BucketFeed.Backlog)
+            {
+                batch.Events.Clear();
+                batch.FollowsGap = true;
+            }
+
+            batch.Events.AddRange(encoded);
+        }
+
+        if (isFirst)
+        {
+            WriteAllAsync(bucket, mark).Watch();
+        }
+
+        return isRead || await batch.Stored.Task;
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "Each failure is logged, and fails the requests that wait.")]
+    private async Task WriteAllAsync(BucketRecord bucket, FeedMark mark)
+    {
+        bool hasGap = false;
+        while (Take(mark, hasGap) is { } batch)
+        {
+            try
+            {
+                bool isLiving = await WriteAsync(new BucketFeed(pool, mark), batch.Events, hasGap || batch.FollowsGap);
+                hasGap = false;
+                batch.Stored.SetResult(true);
+                if (!isLiving)
+                {
+                    await keeper.TrimAsync(bucket, mark, CancellationToken.None);
+                }
+            }
+            catch (Exception error)
+            {
+                if (!hasGap)
+                {
+                    LogFailed(logger, bucket.Name, error);
+                }
+
+                // A failure of the trimming loses no event, and a gateway that has stopped can write nothing more.
+                hasGap = batch.Stored.TrySetResult(false) && error is not ObjectDisposedException;
+                await Task.Delay(hasGap ? s_pause : TimeSpan.Zero, time);
+            }
+        }
+    }
+
+    private Batch? Take(FeedMark mark, bool evenIfEmpty)
+    {
+        lock (_waiting)
+        {
+            Batch batch = _waiting[mark];
+            if (batch.Events.Count == 0 && !evenIfEmpty)
+            {
+                _waiting.Remove(mark);
+                return null;
+            }
+
+            _waiting[mark] = new Batch();
+            return batch;
+        }
+    }
+
+    // False if nobody listens. Each attempt reads first: a gateway that remembered the next number would always be
+    // faster than the others, and starve them.
+    private async ValueTask<bool> WriteAsync(BucketFeed feed, List<byte[]> events, bool afterGap)
+    {
+        for (int attempt = 0; afterGap || events.Count > 0; attempt++)
+        {
+            if (attempt == MostAttempts)
+            {
+                throw new S3Exception(S3Error.ServiceUnavailable, "Other gateways keep the bucket's feed busy.");
+            }
+
+            if (await keeper.FindLivingAsync(feed, CancellationToken.None) is not { } state)
+            {
+                return false;
+            }
+
+            if (await feed.TryAppendAsync(state, events, afterGap))
+            {
+                afterGap = false;
+            }
+        }
+
+        return true;
+    }
+
+    [LoggerMessage(90, LogLevel.Warning, "The feed for the listeners of bucket {Bucket} cannot be changed")]
+    private static partial void LogFailed(ILogger logger, string bucket, Exception error);
+
+    private sealed class Batch
+    {
+        internal List<byte[]> Events { get; } = [];
+
+        internal bool FollowsGap { get; set; }
+
+        internal TaskCompletionSource<bool> Stored { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    }
+}
