@@ -164,6 +164,13 @@ def soaks(seed: int) -> list[Soak]:
             [*QEMU_IO, *debian("aws:awscli"), disk(10)],
         ),
         Soak(
+            "mc",
+            "[SEED] [FILES]",
+            "MinIO's client mirrors, watches and probes through two S3 gateways, one of which is cut off and killed.",
+            [Run(5, [seed])],
+            [program("mc", "install minio-client from conda-forge"), disk(4)],
+        ),
+        Soak(
             "codes",
             "[SEED]",
             "A guest and S3 clients work on eight OSDs with 4+2, while one disk flips bits and two others die in turn.",
