@@ -62,6 +62,15 @@ public sealed class BilledBytesTests
     }
 
     [Fact]
+    public async Task WhatAListenerWasSentIsBilled()
+    {
+        AccountWorld world = await AccountWorld.CreateAsync();
+        RawClient bob = world.Bob;
+        await (await BucketListener.StartAsync(bob)).DisposeAsync();
+        Assert.Equal("{\"Records\":[]}\n".Length, (await BillAsync(world, bob.Gateway)).BytesOut);
+    }
+
+    [Fact]
     public async Task AStrangerCannotRaiseTheBillOfAPrivateBucket()
     {
         AccountWorld world = await AccountWorld.CreateAsync();

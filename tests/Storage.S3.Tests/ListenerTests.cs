@@ -8,6 +8,7 @@ using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Events;
 using Storage.S3.Tests.Kit;
+using Storage.Tests.Kit.Client;
 using Xunit;
 using static Storage.S3.Tests.Kit.TwoAccounts;
 
@@ -156,14 +157,112 @@ public sealed class ListenerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task AnEventThatCannotBeStoredFailsItsRequestAndEndsTheListeners()
+    public async Task TheRemovalOfAVersionTellsWhatBecomesOfTheObject()
+    {
+        string oldest = await _accounts.PutAsync("k", "1");
+        string older = await _accounts.PutAsync("k", "2");
+        string newest = await _accounts.PutAsync("k", "3");
+        string marker = (await Writer.DoAsync("DELETE /box/k")).Header("x-amz-version-id");
+        await using BucketListener listener = await BucketListener.StartAsync(Elsewhere(Writer));
+        foreach (string version in new[] { marker, oldest, oldest, newest, older })
+        {
+            await Writer.DoAsync("DELETE /box/k?versionId=" + version);
+        }
+
+        await _accounts.PutAsync("end", "");
+        await ExpectAsync(listener, "Put k", "Put k", "Delete k", "Put end");
+    }
+
+    [Fact]
+    public async Task EachOfManyRemovalsIsToldWithoutWaitingForTheOthers()
+    {
+        await using BucketListener listener = await BucketListener.StartAsync(Elsewhere(Writer));
+        var release = new TaskCompletionSource();
+        int commits = 0;
+        var client = new WatchedClient(World.Cluster)
+        {
+            Before = (name, operation) =>
+                name.StartsWith("index.", StringComparison.Ordinal) && operation.IsWrite && commits++ > 0
+                    ? release.Task
+                    : Task.CompletedTask,
+        };
+        Task removal = Elsewhere(Writer, client)
+            .DoAsync("POST /box?delete", "<Delete><Object><Key>a</Key></Object><Object><Key>b</Key></Object></Delete>");
+        await ExpectAsync(listener, "DeleteMarkerCreated a");
+        release.SetResult();
+        await removal;
+        await _accounts.PutAsync("end", "");
+        await ExpectAsync(listener, "DeleteMarkerCreated b", "Put end");
+    }
+
+    [Fact]
+    public async Task APartialWildcardDeniesListeningButDoesNotAllowIt()
+    {
+        await _accounts.SetPolicyAsync(Statement("Allow", "List*"));
+        Assert.Equal(403, await _accounts.Guest.StatusAsync(Listen));
+        await _accounts.SetPolicyAsync(Statement("Allow", "*"));
+        await (await BucketListener.StartAsync(_accounts.Guest)).DisposeAsync();
+        await _accounts.SetPolicyAsync(Statement("Allow", "*"), Statement("Deny", "Listen*"));
+        Assert.Equal(403, await _accounts.Guest.StatusAsync(Listen));
+    }
+
+    [Fact]
+    public async Task AFullClusterTakesNoNewFeedAndNoReadsButRemovals()
+    {
+        RawClient full = Elsewhere(Writer, new TroubledFeeds(World.Cluster, hangs: false));
+        await _accounts.PutAsync("k", "content");
+        Assert.NotEqual(200, await full.StatusAsync(Listen));
+        Assert.Empty(Feeds);
+        await using BucketListener changes = await BucketListener.StartAsync(Elsewhere(Writer));
+        await using BucketListener reads = await BucketListener.StartAsync(
+            Elsewhere(Writer),
+            "events=s3%3AObjectAccessed%3A%2A"
+        );
+        await full.DoAsync("GET /box/k");
+        await ExpectAsync(reads, "EventsLost");
+        await full.DoAsync("DELETE /box/k");
+        await ExpectAsync(changes, "DeleteMarkerCreated k");
+    }
+
+    [Fact]
+    [Trait("Length", "long")]
+    public async Task AFeedThatDoesNotAnswerLosesItsMark()
+    {
+        await using BucketListener listener = await BucketListener.StartAsync(Elsewhere(Writer));
+        await Elsewhere(Writer, new TroubledFeeds(World.Cluster, hangs: true)).DoAsync("PUT /box/k");
+        Assert.False(await IsMarkedAsync());
+        await ExpectAsync(listener, "EventsLost");
+    }
+
+    [Fact]
+    public async Task TrimmingKeepsTheRevisionWithoutAMarkAndDuringResharding()
+    {
+        var pool = new Pool(World.Cluster, "s3.index");
+        var names = new BucketNames(pool);
+        var clock = new TestClock(s_afterLease, 1);
+        var keeper = new FeedKeeper(pool, new BucketStore(pool, World.Options, clock), clock);
+        await (await BucketListener.StartAsync(Writer)).DisposeAsync();
+        NameState before = await names.ReadAsync("box", default);
+        BucketRecord bucket = before.Bucket!;
+        await keeper.TrimAsync(bucket, FeedMark.New(FeedMark.Reads, DateTimeOffset.UtcNow), default);
+        Assert.True(await names.ReplaceAsync(before, bucket with { Next = new NextIndex(1, 2, 0) }, default));
+        await keeper.TrimAsync(bucket, FeedMark.AllOf(bucket.Settings).Single(), default);
+        Assert.Equal(bucket.Settings.Revision, (await names.ReadAsync("box", default)).Bucket!.Settings.Revision);
+    }
+
+    [Theory]
+    [InlineData(false, 200)]
+    [InlineData(true, 503)]
+    public async Task AnEventThatCannotBeStoredEndsTheListeners(bool isMarkStuck, int status)
     {
         RawClient client = Elsewhere(Writer);
         await using (BucketListener listener = await BucketListener.StartAsync(client))
         {
             World.Cluster.Fault = (_, name, operation) =>
-                IsFeed(name) && operation.IsWrite ? ResultCode.IoError : ResultCode.Ok;
-            Assert.Equal(503, await Elsewhere(Writer).StatusAsync("PUT /box/k"));
+                operation.IsWrite && (IsFeed(name) || (isMarkStuck && name == "bucket.box"))
+                    ? ResultCode.IoError
+                    : ResultCode.Ok;
+            Assert.Equal(status, await Elsewhere(Writer).StatusAsync("PUT /box/k"));
             World.Cluster.Fault = null;
             await ExpectAsync(listener, "EventsLost");
         }
@@ -330,4 +429,26 @@ public sealed class ListenerTests : IAsyncLifetime
                 NullLogger.Instance
             ),
         };
+
+    // Feeds either do not answer, or lie on full OSDs.
+    private sealed class TroubledFeeds(IObjectClient inner, bool hangs) : PassingClient(inner)
+    {
+        public override async ValueTask<OperationResult> ExecuteAsync(
+            long pool,
+            string objectName,
+            ObjectOperation operation,
+            OperationContext context,
+            CancellationToken cancellation = default
+        )
+        {
+            if (hangs && IsFeed(objectName))
+            {
+                await Task.Delay(Timeout.InfiniteTimeSpan, TimeProvider.System, cancellation);
+            }
+
+            return IsFeed(objectName) && operation.IsWrite && !context.EvenIfFull
+                ? OperationResult.Create(ResultCode.NoSpace)
+                : await Inner.ExecuteAsync(pool, objectName, operation, context, cancellation);
+        }
+    }
 }

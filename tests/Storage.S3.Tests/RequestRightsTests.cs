@@ -71,6 +71,31 @@ public sealed class RequestRightsTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task TheTagsOfANewBucketAreRefusedInTheWordsThatTerraformExpects()
+    {
+        RawClient owner = _accounts.Owner;
+        await owner.CallAsync("iam", "CreateUser", "UserName=app");
+        await owner.CallAsync(
+            "iam",
+            "PutUserPolicy",
+            "UserName=app",
+            "PolicyName=create",
+            """PolicyDocument={"Statement":[{"Effect":"Allow","Action":"s3:CreateBucket","Resource":"*"}]}"""
+        );
+        RawClient app = owner.With(await owner.CallAsync("iam", "CreateAccessKey", "UserName=app"));
+        WireAnswer answer = await app.SendAsync(
+            "PUT /new",
+            "<CreateBucketConfiguration><Tags><Tag><Key>a</Key><Value>b</Value></Tag></Tags>"
+                + "</CreateBucketConfiguration>"
+        );
+        Assert.Contains(
+            "is not authorized to perform: s3:TagResource",
+            RawClient.Find(answer, "Message"),
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
     public async Task AUserNameLeavesAPolicyPublicBecauseAnyAccountCanGiveIt()
     {
         string named = Statement("Allow", "GetObject", "{'StringEquals':{'aws:username':'clerk'}}");

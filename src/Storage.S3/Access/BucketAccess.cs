@@ -237,9 +237,13 @@ internal sealed record BucketAccess(
     private S3Exception Refused(IEnumerable<Need> needs)
     {
         IEnumerable<string> names = needs.Select(need => need.Permission.For(Version is not null).Action);
+        string actions = string.Join(" and ", names);
+
+        // After these words of AWS, Terraform creates the bucket without tags, and then calls PutBucketTagging.
+        string reason = actions == "s3:TagResource" ? "the caller is not authorized to perform:" : "the request needs";
         return new S3Exception(
             S3Error.AccessDenied,
-            $"Access Denied: the request needs {string.Join(" and ", names)}{(IsSource ? " on its source" : "")}."
+            $"Access Denied: {reason} {actions}{(IsSource ? " on its source" : "")}."
         );
     }
 }

@@ -4,6 +4,8 @@ namespace Storage.S3.Access;
 /// guard nothing.</summary>
 internal static class PolicyActions
 {
+    internal const string Listen = "s3:ListenBucketNotification";
+
     // What AWS's service authorization reference lists for S3, also where no request of this gateway needs it: policies
     // written for AWS hold here as well.
     private static readonly string[] s_names =
@@ -58,6 +60,13 @@ internal static class PolicyActions
         // MinIO's permission for the request of the same name.
         "ListenBucketNotification",
     ];
+
+    /// <summary>Whether an Allow of a pattern gives <see cref="Listen"/>. Listeners see who else uses a bucket, which
+    /// the author of <c>s3:List*</c> did not mean.</summary>
+    internal static bool AllowsListening(string pattern) =>
+        pattern == "*"
+        || pattern.Equals("s3:*", StringComparison.OrdinalIgnoreCase)
+        || pattern.Equals(Listen, StringComparison.OrdinalIgnoreCase);
 
     /// <summary>Whether a pattern of a policy may mean something. Actions of other services are taken as they
     /// are.</summary>

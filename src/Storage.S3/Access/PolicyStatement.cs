@@ -76,7 +76,7 @@ internal sealed class PolicyStatement
     internal bool Matches(PolicyQuestion question, PrincipalIds ids, ref MatchBudget budget)
     {
         if (
-            NamesAction(question.Action, ref budget) == _exceptActions
+            !CoversAction(question.Action, ref budget)
             || _principals?.Include(question, ids, IsDenial) == false
             || (_resources.Length > 0 && NamesResource(question, ref budget) == _exceptResources)
         )
@@ -111,6 +111,11 @@ internal sealed class PolicyStatement
 
     private static bool IsArn(string resource) =>
         resource.StartsWith('*') || resource.StartsWith("arn:", StringComparison.Ordinal);
+
+    private bool CoversAction(string action, ref MatchBudget budget) =>
+        !IsDenial && action == PolicyActions.Listen
+            ? !_exceptActions && Array.Exists(_actions, PolicyActions.AllowsListening)
+            : NamesAction(action, ref budget) != _exceptActions;
 
     private bool NamesAction(string action, ref MatchBudget budget)
     {

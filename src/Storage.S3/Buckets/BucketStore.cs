@@ -147,11 +147,13 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
     /// <param name="known">The bucket as the caller knows it.</param>
     /// <param name="change">Makes the new settings of those that hold. It may refuse, and may run again.</param>
     /// <param name="cancellation">Gives up; the change may have happened.</param>
+    /// <param name="onlyIf">Unless it holds for the bucket as it is now, not even the revision changes.</param>
     /// <exception cref="StaleBucketException">The bucket is gone.</exception>
     internal async ValueTask ChangeAsync(
         BucketRecord known,
         Func<BucketSettings, BucketSettings> change,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        Func<BucketRecord, bool>? onlyIf = null
     )
     {
         await pool.ExpectLevelAsync(FormatLevel.S3Settings, cancellation);
@@ -161,6 +163,12 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
             if (state.Bucket?.Id != known.Id)
             {
                 throw new StaleBucketException(known);
+            }
+
+            if (onlyIf?.Invoke(state.Bucket) == false)
+            {
+                Forget(known.Name);
+                return;
             }
 
             BucketRecord bucket = state.Bucket with { Settings = change(state.Bucket.Settings).As(RandomText.Hex(16)) };

@@ -144,6 +144,10 @@ internal sealed record KeyHistory(string Key, BucketSettings Settings)
         return change;
     }
 
+    /// <summary>Whether a version is the object.</summary>
+    internal bool IsCurrent(StoredVersion version) =>
+        Current is { } current && version.Name.AsSpan().SequenceEqual(current.Name);
+
     /// <summary>Removes a version for good. What was before it takes the place of the newest one.</summary>
     internal KeyChange Remove(StoredVersion version)
     {
@@ -159,6 +163,7 @@ internal sealed record KeyHistory(string Key, BucketSettings Settings)
             }
             else
             {
+                change.Surfaced = next.Entry;
                 change.Forget(next);
                 change.Set(IndexNames.Object(Key), next.Raw);
             }
@@ -299,6 +304,9 @@ internal sealed class KeyChange(string key, BucketSettings settings)
 
     /// <summary>The new object or delete marker, with its version.</summary>
     internal ObjectEntry? Result { get; private set; }
+
+    /// <summary>The older version that a removal makes the object.</summary>
+    internal ObjectEntry? Surfaced { get; set; }
 
     /// <summary>Where the change shows, and how.</summary>
     internal (byte[] Name, byte[] Value)? Proof { get; private set; }

@@ -34,6 +34,9 @@ internal sealed class BucketFeed(Pool pool, FeedMark mark)
 
     internal FeedMark Mark => mark;
 
+    // A full cluster takes changes too, since clients have to delete objects there.
+    private bool WritesEvenIfFull => mark.Setting == FeedMark.Changes;
+
     /// <summary>Creates it, unless it exists. Its numbers begin far beyond those of an earlier feed of its name.
     /// </summary>
     internal async ValueTask CreateAsync(DateTimeOffset now, CancellationToken cancellation)
@@ -42,7 +45,7 @@ internal sealed class BucketFeed(Pool pool, FeedMark mark)
             .Add(OperationCode.AssertMissing)
             .AddAttribute(OperationCode.SetAttribute, NextAttribute, Digits(now.UtcTicks))
             .AddAttribute(OperationCode.SetAttribute, UntilAttribute, Digits(now + Lease));
-        await TryChangeAsync(create, cancellation);
+        await TryChangeAsync(create, evenIfFull: false, cancellation);
     }
 
     /// <summary>Renews its lease; false if it is gone.</summary>
@@ -51,6 +54,7 @@ internal sealed class BucketFeed(Pool pool, FeedMark mark)
             new ObjectOperation()
                 .Add(OperationCode.AssertExists)
                 .AddAttribute(OperationCode.SetAttribute, UntilAttribute, Digits(now + Lease)),
+            WritesEvenIfFull,
             cancellation
         );
 
@@ -83,8 +87,14 @@ internal sealed class BucketFeed(Pool pool, FeedMark mark)
     /// <param name="state">The state that was read.</param>
     /// <param name="events">Loses those that were appended.</param>
     /// <param name="afterGap">Events before these are lost: skips a whole ring, which ends all listeners.</param>
+    /// <param name="cancellation">Gives up; they may have been appended.</param>
     /// <returns>False if another gateway was faster.</returns>
-    internal async ValueTask<bool> TryAppendAsync(FeedState state, List<byte[]> events, bool afterGap)
+    internal async ValueTask<bool> TryAppendAsync(
+        FeedState state,
+        List<byte[]> events,
+        bool afterGap,
+        CancellationToken cancellation = default
+    )
     {
         long first = state.Next + (afterGap ? Backlog + 1 : 0);
         ObjectOperation append = new ObjectOperation().AddAttribute(
@@ -100,7 +110,7 @@ internal sealed class BucketFeed(Pool pool, FeedMark mark)
         }
 
         append.AddAttribute(OperationCode.SetAttribute, NextAttribute, Digits(first + count));
-        if (!await TryChangeAsync(append, CancellationToken.None))
+        if (!await TryChangeAsync(append, WritesEvenIfFull, cancellation))
         {
             return false;
         }
@@ -115,17 +125,21 @@ internal sealed class BucketFeed(Pool pool, FeedMark mark)
             new ObjectOperation()
                 .AddAttribute(OperationCode.CompareAttribute, UntilAttribute, Digits(state.Until))
                 .Add(OperationCode.Remove),
+            evenIfFull: true,
             cancellation
         );
 
     /// <summary>Removes it, whoever listens.</summary>
     internal async ValueTask RemoveAsync(CancellationToken cancellation) =>
-        await TryChangeAsync(new ObjectOperation().Add(OperationCode.Remove), cancellation);
+        await TryChangeAsync(new ObjectOperation().Add(OperationCode.Remove), evenIfFull: true, cancellation);
 
-    // A full cluster takes these too, or a listener would keep clients from deleting objects.
-    private async ValueTask<bool> TryChangeAsync(ObjectOperation operation, CancellationToken cancellation)
+    private async ValueTask<bool> TryChangeAsync(
+        ObjectOperation operation,
+        bool evenIfFull,
+        CancellationToken cancellation
+    )
     {
-        PoolResult result = await pool.ExecuteAsync(_name, operation, cancellation, evenIfFull: true);
+        PoolResult result = await pool.ExecuteAsync(_name, operation, cancellation, evenIfFull);
         if (result.Code is not (ResultCode.GuardFailed or ResultCode.NotFound or ResultCode.Exists))
         {
             result.ThrowUnlessOk(_name);

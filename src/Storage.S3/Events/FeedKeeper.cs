@@ -36,8 +36,9 @@ internal sealed class FeedKeeper(Pool pool, BucketStore buckets, TimeProvider ti
             string id = FeedMark.New(setting, time.GetUtcNow()).Id;
             await buckets.ChangeAsync(
                 bucket,
-                settings => FeedMark.Of(settings, setting) == mark ? settings.With(setting, id) : settings,
-                cancellation
+                settings => settings.With(setting, id),
+                cancellation,
+                onlyIf: now => FeedMark.Of(now.Settings, setting) == mark
             );
         }
 
@@ -75,12 +76,25 @@ internal sealed class FeedKeeper(Pool pool, BucketStore buckets, TimeProvider ti
             return;
         }
 
+        await UnmarkAsync(bucket, mark, evenIfResharding: false, cancellation);
+    }
+
+    /// <summary>Removes a mark, which ends its listeners, and discards a copy of the index that is being made. If the
+    /// feed still exists, the caller has to remove it.</summary>
+    internal async ValueTask UnmarkAsync(
+        BucketRecord bucket,
+        FeedMark mark,
+        bool evenIfResharding,
+        CancellationToken cancellation
+    )
+    {
         try
         {
             await buckets.ChangeAsync(
                 bucket,
-                settings => mark.IsIn(settings) ? settings.With(mark.Setting, null) : settings,
-                cancellation
+                settings => settings.With(mark.Setting, null),
+                cancellation,
+                onlyIf: now => mark.IsIn(now.Settings) && (evenIfResharding || now.Next is null)
             );
         }
         catch (StaleBucketException)

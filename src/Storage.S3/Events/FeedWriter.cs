@@ -7,11 +7,13 @@ using Storage.S3.Protocol;
 namespace Storage.S3.Events;
 
 /// <summary>Writes a gateway's events to the feeds of their buckets. Events that come during one write share the next.
-/// Where events could not be written, it leaves a gap as soon as it can. Safe for concurrent use.</summary>
+/// Where events could not be written, it ends the listeners by removing the feed's mark, or else by leaving a gap as
+/// soon as it can. Safe for concurrent use.</summary>
 internal sealed partial class FeedWriter(Pool pool, FeedKeeper keeper, TimeProvider time, ILogger logger)
 {
     private const int MostAttempts = 1000;
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(5);
 
     // The next batch of each feed that is being written. Also the lock.
     private readonly Dictionary<FeedMark, Batch> _waiting = [];
@@ -53,33 +55,80 @@ internal sealed partial class FeedWriter(Pool pool, FeedKeeper keeper, TimeProvi
         return isRead || await batch.Stored.Task;
     }
 
-    [SuppressMessage("Design", "CA1031", Justification = "Each failure is logged, and fails the requests that wait.")]
     private async Task WriteAllAsync(BucketRecord bucket, FeedMark mark)
     {
+        var feed = new BucketFeed(pool, mark);
         bool hasGap = false;
+        bool isEnded = false;
         while (Take(mark, hasGap) is { } batch)
         {
-            try
+            if (isEnded)
             {
-                bool isLiving = await WriteAsync(new BucketFeed(pool, mark), batch.Events, hasGap || batch.FollowsGap);
-                hasGap = false;
+                batch.Stored.SetResult(true);
+                continue;
+            }
+
+            Exception? error = await FailureOfAsync(async patience =>
+            {
+                bool isLiving = await WriteAsync(feed, batch.Events, hasGap || batch.FollowsGap, patience);
                 batch.Stored.SetResult(true);
                 if (!isLiving)
                 {
-                    await keeper.TrimAsync(bucket, mark, CancellationToken.None);
+                    await keeper.TrimAsync(bucket, mark, patience);
                 }
-            }
-            catch (Exception error)
+            });
+            if (error is not null && !hasGap)
             {
-                if (!hasGap)
-                {
-                    LogFailed(logger, bucket.Name, error);
-                }
-
-                // A failure of the trimming loses no event, and a gateway that has stopped can write nothing more.
-                hasGap = batch.Stored.TrySetResult(false) && error is not ObjectDisposedException;
-                await Task.Delay(hasGap ? s_pause : TimeSpan.Zero, time);
+                LogFailed(logger, bucket.Name, error);
             }
+
+            // A failure of the trimming loses no event, and a gateway that has stopped can write nothing more.
+            isEnded = !batch.Stored.Task.IsCompleted && await TryEndAsync(bucket, feed);
+            hasGap = batch.Stored.TrySetResult(isEnded) && !isEnded && error is not ObjectDisposedException;
+            await Task.Delay(hasGap ? s_pause : TimeSpan.Zero, time);
+        }
+    }
+
+    private async Task<bool> TryEndAsync(BucketRecord bucket, BucketFeed feed)
+    {
+        // The first attempt may hang at an index shard in the feed's placement group. The second finds the mark gone.
+        for (int attempt = 0; attempt < 2; attempt++)
+        {
+            Exception? error = await FailureOfAsync(patience =>
+                keeper.UnmarkAsync(bucket, feed.Mark, evenIfResharding: true, patience)
+            );
+            if (error is null)
+            {
+                DiscardAsync(feed).Watch();
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    // No record names this feed any more, so the collector would not find it.
+    private async Task DiscardAsync(BucketFeed feed)
+    {
+        while (await FailureOfAsync(feed.RemoveAsync) is S3Exception or OperationCanceledException)
+        {
+            await Task.Delay(s_patience, time);
+        }
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "The requests that wait need an answer after any failure.")]
+    private static async Task<Exception?> FailureOfAsync(Func<CancellationToken, ValueTask> step)
+    {
+        using var patience = new CancellationTokenSource();
+        patience.CancelAfter(s_patience);
+        try
+        {
+            await step(patience.Token);
+            return null;
+        }
+        catch (Exception error)
+        {
+            return error;
         }
     }
 
@@ -101,7 +150,12 @@ internal sealed partial class FeedWriter(Pool pool, FeedKeeper keeper, TimeProvi
 
     // False if nobody listens. Each attempt reads first: a gateway that remembered the next number would always be
     // faster than the others, and starve them.
-    private async ValueTask<bool> WriteAsync(BucketFeed feed, List<byte[]> events, bool afterGap)
+    private async ValueTask<bool> WriteAsync(
+        BucketFeed feed,
+        List<byte[]> events,
+        bool afterGap,
+        CancellationToken cancellation
+    )
     {
         for (int attempt = 0; afterGap || events.Count > 0; attempt++)
         {
@@ -110,12 +164,12 @@ internal sealed partial class FeedWriter(Pool pool, FeedKeeper keeper, TimeProvi
                 throw new S3Exception(S3Error.ServiceUnavailable, "Other gateways keep the bucket's feed busy.");
             }
 
-            if (await keeper.FindLivingAsync(feed, CancellationToken.None) is not { } state)
+            if (await keeper.FindLivingAsync(feed, cancellation) is not { } state)
             {
                 return false;
             }
 
-            if (await feed.TryAppendAsync(state, events, afterGap))
+            if (await feed.TryAppendAsync(state, events, afterGap, cancellation))
             {
                 afterGap = false;
             }

@@ -138,6 +138,7 @@ internal sealed class ListenRequests(ObjectStack stack, ICallerDirectory callers
         }
 
         await call.Response.Body.WriteAsync(lines.WrittenMemory, call.Cancellation);
+        call.Outcome.BytesOut += lines.WrittenCount;
     }
 
     // As much as HeadObject would show without a customer's key.

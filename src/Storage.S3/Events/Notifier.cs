@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Http;
 using Storage.S3.Authentication;
 using Storage.S3.Backend;
+using Storage.S3.Objects;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Events;
@@ -14,16 +15,17 @@ internal sealed class Notifier(ITopics topics, FeedWriter feeds, string region, 
     private readonly Lock _lock = new();
     private long _lastTicks;
 
-    /// <summary>Stores the events of what a request has done since the last call.</summary>
+    /// <summary>Stores the events of what a request has done since the last call. Listeners have heard of its
+    /// removals already: <see cref="TellRemovalAsync"/>.</summary>
     /// <exception cref="S3Exception">They may not be stored: the request must not be answered well.</exception>
     internal ValueTask StoreAsync(HttpContext context, RequestOutcome outcome) =>
-        outcome is { Access: not null, Bucket.Settings: { Documents.Count: > 0 } settings }
+        outcome is { Access: { } access, Bucket.Settings: { Documents.Count: > 0 } settings }
         && (NotificationRule.Of(settings).Length > 0 || FeedMark.IsAnyIn(settings))
-            ? StoreAsync(OriginOf(context), outcome)
+            ? StoreAsync(OriginOf(context), outcome, access.Action is S3Action.DeleteObject or S3Action.DeleteObjects)
             : default;
 
     /// <summary>The same for a request that did not come over HTTP.</summary>
-    internal async ValueTask StoreAsync(EventOrigin origin, RequestOutcome outcome)
+    internal async ValueTask StoreAsync(EventOrigin origin, RequestOutcome outcome, bool skipsListeners = false)
     {
         if (outcome is not { Access: { } access, Bucket: { } bucket })
         {
@@ -35,28 +37,36 @@ internal sealed class Notifier(ITopics topics, FeedWriter feeds, string region, 
             .. from touched in outcome.TakeUntold()
             let name = EventRecord.NameOf(origin, access.Action, touched)
             where name is not null
-            select new ObjectEvent(
-                name,
-                touched.Key,
-                touched.VersionId,
-                touched.Entry,
-                NextTime(),
-                access.Caller.Account,
-                origin.RequestId,
-                $"{origin.Client}",
-                origin.UserAgent
-            ),
+            select EventOf(name, touched, access.Caller.Account, origin),
         ];
 
         // Listeners come first, because they would not notice what a failure of a topic has kept from them.
-        bool isStored = await feeds.TryAddAsync(bucket, events);
+        bool isStored = skipsListeners || await feeds.TryAddAsync(bucket, events);
         await PublishAsync(bucket, events);
         if (!isStored)
         {
-            throw new S3Exception(
-                S3Error.ServiceUnavailable,
-                "The change was made, but the bucket's listeners could not be told. Try again."
-            );
+            throw NotTold();
+        }
+    }
+
+    /// <summary>Tells listeners what a removal has made of a key's current object. A mirror ignores version ids, and
+    /// would take the end of any version for the end of the object.</summary>
+    /// <exception cref="S3Exception">They were neither told nor ended.</exception>
+    internal async ValueTask TellRemovalAsync(S3Call call, BucketRecord bucket, string key, Removal removal)
+    {
+        if (!FeedMark.IsAnyIn(bucket.Settings) || removal is { IsNoncurrent: true, Surfaced: null })
+        {
+            return;
+        }
+
+        TouchedObject touched = removal.Surfaced is { } entry
+            ? new TouchedObject(key, entry, entry.VersionId)
+            : new TouchedObject(key, null, removal.VersionId, removal.IsMarker);
+        ObjectEvent what = EventOf(NameOfChange(touched), touched, call.Caller.Account, OriginOf(call.Context));
+        if (!await feeds.TryAddAsync(bucket, [what]))
+        {
+            await StoreAsync(call.Context, call.Outcome); // topics hear of it all the same
+            throw NotTold();
         }
     }
 
@@ -71,14 +81,32 @@ internal sealed class Notifier(ITopics topics, FeedWriter feeds, string region, 
         {
             ObjectEntry? made = entry is { IsMarker: false } ? entry : null;
             var touched = new TouchedObject(key, made, entry?.VersionId, entry is { IsMarker: true });
-            string name = EventRecord.NameOf(
-                default,
-                made is null ? S3Action.DeleteObject : S3Action.PutObject,
-                touched
-            )!;
+            string name = NameOfChange(touched);
             await feeds.TryAddAsync(bucket, [new(name, key, touched.VersionId, made, NextTime(), bucket.Owner)]);
         }
     }
+
+    private static string NameOfChange(TouchedObject touched) =>
+        EventRecord.NameOf(default, touched.Entry is null ? S3Action.DeleteObject : S3Action.PutObject, touched)!;
+
+    private static S3Exception NotTold() =>
+        new(
+            S3Error.ServiceUnavailable,
+            "The change was made, but the bucket's listeners could not be told. Try again."
+        );
+
+    private ObjectEvent EventOf(string name, TouchedObject touched, string account, EventOrigin origin) =>
+        new(
+            name,
+            touched.Key,
+            touched.VersionId,
+            touched.Entry,
+            NextTime(),
+            account,
+            origin.RequestId,
+            $"{origin.Client}",
+            origin.UserAgent
+        );
 
     private static EventOrigin OriginOf(HttpContext context)
     {

@@ -31,10 +31,21 @@ internal sealed record ObjectEvent(
 
     internal bool IsRead => Name.StartsWith(Accessed, StringComparison.Ordinal);
 
-    /// <summary>The event without what only says where the object's data is, which may be megabytes.</summary>
-    internal byte[] Encode() =>
-        Json.Write(
-            Entry is null ? this : this with { Entry = Entry with { Segments = [], Replicas = null } },
-            RecordContext.Default.ObjectEvent
-        );
+    /// <summary>The event without what only says where the object's data is, which may be megabytes. A read keeps only
+    /// the object's size and ETag.</summary>
+    internal byte[] Encode()
+    {
+        ObjectEntry? kept = Entry switch
+        {
+            null => null,
+            { } read when IsRead => new ObjectEntry
+            {
+                Size = read.Size,
+                ETag = read.ETag,
+                Owner = "",
+            },
+            { } made => made with { Segments = [], Replicas = null },
+        };
+        return Json.Write(this with { Entry = kept }, RecordContext.Default.ObjectEvent);
+    }
 }

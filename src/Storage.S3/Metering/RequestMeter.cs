@@ -27,13 +27,17 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
     private readonly RequestMetrics _metrics = new();
 
     /// <summary>Counts a request that was answered. One that failed by our fault is free, and so is one for which its
-    /// caller has shown no right: else strangers could raise the bill of a private bucket.</summary>
+    /// caller has shown no right: else strangers could raise the bill of a private bucket. A listener pays for what it
+    /// was sent, however it ends.</summary>
     internal void Add(HttpContext context, RequestOutcome outcome, DateTimeOffset began)
     {
         DateTimeOffset now = time.GetUtcNow();
         S3Activity one =
             outcome.Access is { WasGranted: true } access
-            && Math.Max(context.Response.StatusCode, outcome.ErrorStatus) is not (403 or >= 500)
+            && (
+                Math.Max(context.Response.StatusCode, outcome.ErrorStatus) is not (403 or >= 500)
+                || (access.Action == S3Action.ListenBucketNotification && outcome.BytesOut > 0)
+            )
                 ? Classify(context, outcome, access.Action)
                 : default;
         lock (_lock)
@@ -71,7 +75,7 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
     private static S3Activity Classify(HttpContext context, RequestOutcome outcome, S3Action action) =>
         action switch
         {
-            S3Action.GetObject => new(Reads: 1, BytesOut: outcome.BytesOut),
+            S3Action.GetObject or S3Action.ListenBucketNotification => new(Reads: 1, BytesOut: outcome.BytesOut),
             S3Action.PutObject or S3Action.UploadPart => new(Writes: 1, BytesIn: outcome.BytesIn),
             S3Action.ListObjects
             or S3Action.ListObjectsV2

@@ -6,7 +6,7 @@ namespace Storage.S3.Metering;
 /// <param name="Lists">Requests for a page of objects, versions, uploads or parts.</param>
 /// <param name="Deletes">Requests that remove something.</param>
 /// <param name="BytesIn">Bytes of objects and parts that clients have stored.</param>
-/// <param name="BytesOut">Bytes of objects that clients were served, also if they hung up.</param>
+/// <param name="BytesOut">Bytes of objects and events that clients were served, also if they hung up.</param>
 /// <param name="GibHours">What it held, times how long.</param>
 public readonly record struct S3Activity(
     long Reads = 0,

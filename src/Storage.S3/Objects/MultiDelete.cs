@@ -2,12 +2,13 @@ using System.Xml.Linq;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
+using Storage.S3.Events;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Objects;
 
 /// <summary>DeleteObjects: many objects by one document, each with an outcome of its own.</summary>
-internal sealed class MultiDelete(ObjectChanges changes)
+internal sealed class MultiDelete(ObjectChanges changes, Notifier notifier)
 {
     private const int MostKeys = 1000;
     private const int AtOnce = 16;
@@ -26,6 +27,7 @@ internal sealed class MultiDelete(ObjectChanges changes)
         XElement result = S3Xml.Element("DeleteResult");
         foreach (XElement[] batch in items.Chunk(AtOnce))
         {
+            call.Cancellation.ThrowIfCancellationRequested();
             Task<XElement>[] removals = [.. batch.Select(item => DeleteAsync(call, bucket with { }, item))];
             await Task.WhenAll(removals);
             result.Add(
@@ -66,10 +68,12 @@ internal sealed class MultiDelete(ObjectChanges changes)
                     S3Xml.Child(item, "LastModifiedTime") ?? "",
                     S3Xml.Child(item, "Size") ?? ""
                 ),
-                call.Cancellation,
+                // A removal that is given up may still happen, and no listener would hear of it.
+                FeedMark.IsAnyIn(bucket.Settings) ? CancellationToken.None : call.Cancellation,
                 ObjectLock.Bypasses(access, bucket)
             );
             call.Outcome.AddRemoved(key, removal.VersionId, version is null && removal.IsMarker);
+            await notifier.TellRemovalAsync(call, bucket, key, removal);
             return S3Xml.Element(
                 "Deleted",
                 name,

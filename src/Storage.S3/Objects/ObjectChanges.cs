@@ -8,7 +8,14 @@ namespace Storage.S3.Objects;
 /// <param name="VersionId">The version that is gone, or that of the new delete marker; null in a bucket without
 /// versions.</param>
 /// <param name="IsMarker">That version is or was a delete marker.</param>
-internal readonly record struct Removal(string? VersionId, bool IsMarker);
+/// <param name="IsNoncurrent">A version was named that was not the object: an older one, a marker or none.</param>
+/// <param name="Surfaced">The older version that is the object now, or null.</param>
+internal readonly record struct Removal(
+    string? VersionId,
+    bool IsMarker,
+    bool IsNoncurrent = false,
+    ObjectEntry? Surfaced = null
+);
 
 /// <summary>Puts objects in place and removes them. Whoever else changes the same key meanwhile comes before or after,
 /// and conditions are judged by what is there at that moment.</summary>
@@ -138,7 +145,7 @@ internal sealed class ObjectChanges(BucketIndex index, S3Options options, TimePr
             bool keepsVersions = history.Settings.Versioning != Settings.VersioningState.Never;
             if (there is null && (version is not null || !keepsVersions || condition != RemovalCondition.None))
             {
-                return new Removal(version, false);
+                return new Removal(version, false, IsNoncurrent: version is not null);
             }
 
             if (version is not null || !keepsVersions)
@@ -149,9 +156,12 @@ internal sealed class ObjectChanges(BucketIndex index, S3Options options, TimePr
             KeyChange change = version is null ? history.Delete(owner, time.GetUtcNow()) : history.Remove(there!);
             if (await index.TryCommitAsync(bucket, change, Due, cancellation))
             {
-                return version is not null ? new Removal(version, there!.Entry.IsMarker)
-                    : keepsVersions ? new Removal(change.Result!.VersionId ?? VersionId.Null, true)
-                    : default;
+                if (version is not null)
+                {
+                    return new Removal(version, there!.Entry.IsMarker, !history.IsCurrent(there), change.Surfaced);
+                }
+
+                return keepsVersions ? new Removal(change.Result!.VersionId ?? VersionId.Null, true) : default;
             }
         }
     }

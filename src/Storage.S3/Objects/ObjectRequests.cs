@@ -2,12 +2,18 @@ using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Encryption;
+using Storage.S3.Events;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Objects;
 
 /// <summary>DELETE of objects, and what their sub-resources say.</summary>
-internal sealed class ObjectRequests(ObjectChanges changes, ObjectEncryption encryption, TimeProvider time)
+internal sealed class ObjectRequests(
+    ObjectChanges changes,
+    ObjectEncryption encryption,
+    Notifier notifier,
+    TimeProvider time
+)
 {
     private readonly BucketIndex _index = changes.Index;
 
@@ -46,6 +52,7 @@ internal sealed class ObjectRequests(ObjectChanges changes, ObjectEncryption enc
             ObjectLock.Bypasses(call.Access, bucket)
         );
         call.Outcome.AddRemoved(key, removal.VersionId, call.Version is null && removal.IsMarker);
+        await notifier.TellRemovalAsync(call, bucket, key, removal);
         if (removal.VersionId is { } version)
         {
             call.Response.Headers[ObjectLookup.VersionHeader] = version;

@@ -37,7 +37,7 @@ internal sealed class OperationHandlers(
 
     internal PutHandler Put { get; } = stack.Put;
 
-    internal ObjectRequests Objects { get; } = new(stack.Changes, stack.Encryption, stack.Time);
+    internal ObjectRequests Objects { get; } = new(stack.Changes, stack.Encryption, stack.Notifier, stack.Time);
 
     internal ObjectReads Reads { get; } = new(stack.Index, stack.Data, stack.Encryption);
 
@@ -45,7 +45,7 @@ internal sealed class OperationHandlers(
 
     internal ObjectAcls Acls { get; } = new(stack.Changes);
 
-    internal MultiDelete MultiDelete { get; } = new(stack.Changes);
+    internal MultiDelete MultiDelete { get; } = new(stack.Changes, stack.Notifier);
 
     internal MultipartRequests Multipart { get; } =
         new(stack.Uploads, stack.Index, stack.Copies, stack.Data, stack.Encryption, stack.Classes, stack.Time);

@@ -39,7 +39,7 @@ internal sealed class RequestOutcome
     /// <summary>That error's HTTP status, also if the answer had begun with 200; else 0.</summary>
     internal int ErrorStatus { get; set; }
 
-    /// <summary>Bytes of an object that were handed to the client's connection.</summary>
+    /// <summary>Bytes of an object or of events that were handed to the client's connection.</summary>
     internal long BytesOut { get; set; }
 
     /// <summary>Bytes of its body, once a request on an object has succeeded.</summary>
