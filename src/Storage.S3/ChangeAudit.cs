@@ -54,7 +54,11 @@ internal static partial class ChangeAudit
                 .Match(Uri.UnescapeDataString($"{context.Request.Headers.Authorization} {context.Request.QueryString}"))
                 .Groups[1]
                 .Value;
-            return new(claimed, context.Connection.RemoteIpAddress, null, "", outcome.Error, IsRefused: true);
+
+            // A user who has swapped a key and its secret must not get the secret logged.
+            bool isKnown = outcome.Error is "SignatureDoesNotMatch" or "UserSuspended" or "ExpiredToken";
+            string who = isKnown || GeneratedKey().IsMatch(claimed) ? claimed : "";
+            return new(who, context.Connection.RemoteIpAddress, null, "", outcome.Error, IsRefused: true);
         }
 
         if (outcome.Change is not var (caller, action, subject))
@@ -78,7 +82,9 @@ internal static partial class ChangeAudit
     [GeneratedRegex("^(Create|Put|Delete)(Bucket|PublicAccessBlock|ObjectLockConfiguration)")]
     private static partial Regex BucketChange();
 
-    // Keys are shorter than their secrets, so a user who has swapped the two does not get the secret logged.
+    [GeneratedRegex("^[A-Z2-7]{20}$")]
+    private static partial Regex GeneratedKey();
+
     [GeneratedRegex(@"(?:Credential=|^AWS |AWSAccessKeyId=)([\w.@-]{1,32})(?:/\d{8}/|[:&]|$)")]
     private static partial Regex AccessKey();
 }

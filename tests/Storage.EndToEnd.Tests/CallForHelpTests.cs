@@ -70,7 +70,7 @@ public sealed class CallForHelpTests(ClusterFixture cluster)
         await cluster.WholeAsync();
         using var syslog = LoopbackReceiver.Syslog();
         using AmazonS3Client s3 = cluster.S3Client(cluster.S3),
-            guesser = ClusterFixture.S3Client(cluster.S3, new BasicAWSCredentials("AUDITEDKEY", "hush"));
+            guesser = ClusterFixture.S3Client(cluster.S3, new BasicAWSCredentials("AUDITEDKEY234567ABCD", "hush"));
         using var http = new HttpClient();
         using JsonDocument endpoints = await cluster.JsonAsync("endpoints");
         string api = endpoints.RootElement.GetProperty("api").GetString()!,
@@ -94,7 +94,7 @@ public sealed class CallForHelpTests(ClusterFixture cluster)
             "anybody 127.0.0.1 api RemoveVolume audited ok",
             "s3:demo 127.0.0.1 s3 CreateBucket audited ok",
             "s3:demo 127.0.0.1 s3 DeleteBucket audited ok",
-            "AUDITEDKEY 127.0.0.1 s3 login  refused",
+            "AUDITEDKEY234567ABCD 127.0.0.1 s3 login  refused",
             "user.admin 127.0.0.1 dashboard login  refused",
         ];
         await cluster.WaitAsync("the entries", () =>

@@ -94,7 +94,7 @@ public sealed class MinioIdentityTests : IAsyncLifetime
     [InlineData("policies", "'Condition'", "'Unheard'", "", "group staff")]
     [InlineData("policies", "'no vault'", "'other'", "", "group staff")]
     [InlineData("policies", "~box/vault/", "~box/${jwt:sub}/", "", "policy no vault: the resource")]
-    [InlineData("users", "'idle'", "'ANN'", "", "user ann")]
+    [InlineData("users", "'idle'", "'ANN'", "", "user ann: it is left out")]
     [InlineData("svcaccts", "'claims':{}", "'claims':{'sub':'x'}", "ann", "key heir")]
     [InlineData("svcaccts", "'groups':null", "'groups':['paused']", "ann", "key heir")]
     [InlineData("svcaccts", "'Resource'", "'Unheard'", "ann heir", "key reader")]
@@ -151,6 +151,65 @@ public sealed class MinioIdentityTests : IAsyncLifetime
             Assert.Equal(9, (await ImportAsync()).Keys);
             Assert.Equal("ann heir reader", await WhoMayAsync("GET /box/k"));
         }
+    }
+
+    [Theory]
+    [InlineData("'enabled'", "'disabled'")]
+    [InlineData("'ann'", "'other'")]
+    public async Task AKeyThatWasMadeHereEndsWithItsUser(string old, string text)
+    {
+        _files["svcaccts"] = "{}";
+        await ImportAsync();
+        RawClient made = As("ann").With(await _world.Bob.CallAsync("iam", "CreateAccessKey", "UserName=ann"));
+        await made.DoAsync("GET /box/k");
+        Edit("users", old, text);
+        await ImportAsync();
+        Assert.Equal(403, await (made with { Gateway = _world.NewGateway() }).StatusAsync("GET /box/k"));
+    }
+
+    [Fact]
+    public async Task KeysThatWorkAgainAreNamed()
+    {
+        await ImportAsync();
+        await _world.Bob.CallAsync("iam", "UpdateAccessKey", "UserName=ann", "AccessKeyId=heir", "Status=Inactive");
+        await _world.Bob.CallAsync("iam", "DeleteAccessKey", "UserName=ann", "AccessKeyId=reader");
+        Assert.Equal(
+            ["key heir", "key reader", "policy no vault", "user root"],
+            (await ImportAsync()).Problems.Select(line => line.Split(':')[0])
+        );
+    }
+
+    [Fact]
+    public async Task ANewerExportGrantsNoMoreMidway()
+    {
+        Dictionary<string, string> newer = MinioFiles.Sample();
+        newer["group_mappings"] = "{}";
+        newer["user_mappings"] = "{}";
+        bool wasCut = true;
+        for (int write = 0; wasCut; write++)
+        {
+            await ImportAsync();
+            await As("ann").DoAsync("GET /box/k");
+            var mortal = new MortalClient(_world.World.Cluster, write, Fate.DiesAfter);
+            var admin = new S3Admin(mortal, _world.World.Options, TimeProvider.System);
+            Exception? failure = await Record.ExceptionAsync(() =>
+                admin.ImportIdentitiesAsync("bob", MinioFiles.Zip(newer), default).AsTask()
+            );
+            wasCut = mortal.IsReached;
+            Assert.True(wasCut || failure is null);
+            Assert.Equal(403, await As("ann").StatusAsync("PUT /box/vault/k"));
+        }
+    }
+
+    [Fact]
+    public async Task AKeyThatExpiresCannotCallIam()
+    {
+        Edit("svcaccts", "1970-01-01T00:00:00Z", $"{DateTime.UtcNow.AddHours(1):O}");
+        await ImportAsync();
+        string policy = AccountWorld.Policy("{'Effect':'Allow','Action':'iam:*','Resource':'*'}");
+        await _world.Bob.CallAsync("iam", "PutUserPolicy", "UserName=ann", "PolicyName=p", "PolicyDocument=" + policy);
+        await As("ann").CallAsync("iam", "CreateAccessKey", "UserName=idle");
+        Assert.Equal(403, (await As("heir").TryCallAsync("iam", "CreateAccessKey", "UserName=idle")).Status);
     }
 
     private void Edit(string file, string old, string text) =>

@@ -1,5 +1,6 @@
 using Storage.S3.Access;
 using Storage.S3.Access.Minio;
+using Storage.S3.Protocol;
 using Storage.S3.Tests.Kit;
 using Xunit;
 
@@ -27,6 +28,7 @@ public sealed class MinioPolicyTests
     [InlineData(Everything + ",'Condition':{'StringNotEquals':{'aws:groups':'x'}}", "GetObject b/k", false, true)]
     [InlineData(Everything + ",'Condition':{'StringNotLike':{'aws:Referer':'*'}}", "GetObject b/k", false, true)]
     [InlineData(Everything + ",'Condition':{'StringEquals':{'aws:userid':'bob'}}", "GetObject b/k", false, false)]
+    [InlineData(Everything, "PutReplicationConfiguration b", false, true)]
     public void WhatDiffersNarrowsAnAllowAndWidensADeny(string statement, string request, bool allows, bool denies)
     {
         Assert.Equal(allows, Judge("'Effect':'Allow'," + statement, request) == PolicyAnswer.Allow);
@@ -62,6 +64,30 @@ public sealed class MinioPolicyTests
 
         string plain = PolicyOf("'Effect':'Allow','Principal':'*','Action':'s3:GetObject','Resource':'~b/*'");
         Assert.Equal(plain, MinioPolicy.Translate(plain, PolicyKind.Bucket, Assert.Fail));
+    }
+
+    [Fact]
+    public void ABucketsNarrowedDenyIsReported()
+    {
+        List<string> notes = [];
+        string denial = PolicyOf("'Effect':'Deny','Principal':'*'," + Everything);
+        Assert.NotNull(MinioPolicy.Translate(denial, PolicyKind.Bucket, notes.Add));
+        Assert.Contains("only anonymous", Assert.Single(notes), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("'Allow','Principal':'*','Action':'s3:GetObject'", false, true)]
+    [InlineData("'Allow','Principal':'*','Action':'s3:GetObject'", true, false)]
+    [InlineData("'Allow','Principal':'*','Action':'s3:*'", false, false)]
+    [InlineData("'Allow','Principal':{'AWS':'arn:aws:iam::bob:user/minio/ann'},'Action':'s3:GetObject'", false, false)]
+    [InlineData("'Deny','Principal':'*','Action':'s3:GetObject'", false, false)]
+    public void AnImportedUserMayOnlyMakeABucketPublic(string statement, bool binds, bool isTaken)
+    {
+        string text = PolicyOf("'Resource':'~b/*','Effect':" + statement);
+        MinioPolicy.ExpectSettableBy(new Caller("bob"), text, binds);
+        var imported = new Caller("bob") { IsFromMinio = true };
+        Exception? refusal = Record.Exception(() => MinioPolicy.ExpectSettableBy(imported, text, binds));
+        Assert.True(isTaken ? refusal is null : refusal is S3Exception);
     }
 
     private static string PolicyOf(string statement) => MinioFiles.JsonOf($"{{'Statement':[{{{statement}}}]}}");

@@ -63,6 +63,24 @@ public sealed class StoreImportTests
                 .ToListAsync()
         );
 
+        // A finished bucket that was removed here stays away, until a whole run has succeeded.
+        await there.Buckets.CreateAsync(new() { Bucket = "gone", Owner = "alice" }, Caller.Self, default);
+        Assert.False(await RepeatAsync());
+        await here.Buckets.RemoveAsync(new() { Bucket = "gone", MustExist = true }, Caller.Self, default);
+        await here.Buckets.RemoveAsync(new() { Bucket = "taken" }, Caller.Self, default);
+        Assert.True(await RepeatAsync());
+        await Assert.ThrowsAsync<ServiceException>(() =>
+            here.Buckets.RemoveAsync(new() { Bucket = "gone", MustExist = true }, Caller.Self, default)
+        );
+        Assert.True(await RepeatAsync());
+        await here.Buckets.RemoveAsync(new() { Bucket = "gone", MustExist = true }, Caller.Self, default);
+
+        async Task<bool> RepeatAsync()
+        {
+            List<BucketImport> all = await here.BucketImports.ImportAsync(request, Caller.Self, default).ToListAsync();
+            return all.TrueForAll(one => one.Complete);
+        }
+
         async Task FillAsync(string bucket)
         {
             var address = new BucketAddress(new Uri(server.Urls.First()), bucket, "us-east-1");

@@ -91,7 +91,7 @@ internal static class S3ImportCommand
 
                 if (!run.Json && request.Buckets.Count != 1)
                 {
-                    run.Out.WriteLine($"All {results.Count} buckets are here. The other store is not needed any more.");
+                    run.Out.WriteLine($"All {results.Count} buckets that these keys see are here.");
                 }
             }
         );

@@ -31,7 +31,10 @@ internal sealed class IamService : IIamActions
 
     public string Service => "iam";
 
-    public IEnumerable<IamAction> Actions => _parts.SelectMany(part => part.Actions);
+    public IEnumerable<IamAction> Actions =>
+        _parts
+            .SelectMany(part => part.Actions)
+            .Select(action => action with { RunAsync = call => RunUnlessExpiringAsync(action, call) });
 
     /// <summary>All that the code of buckets and objects sees of IAM.</summary>
     internal ICallerDirectory Callers { get; }
@@ -45,4 +48,11 @@ internal sealed class IamService : IIamActions
 
     /// <summary>The tokens of temporary credentials. STS issues them, and IAM reads them.</summary>
     internal SessionTokens Tokens { get; }
+
+    // A key that expires could make one that does not, also by way of a role.
+    private async ValueTask<object[]> RunUnlessExpiringAsync(IamAction action, IamCall call) =>
+        call.Caller.Source?.AccessKey is { } key
+        && await Users.FindKeyAsync(key, call.Cancellation) is { ExpiresUnixSeconds: not null }
+            ? throw new IamException("AccessDenied", 403, "A key that expires cannot call IAM. Use a lasting one.")
+            : await action.RunAsync(call);
 }

@@ -6,6 +6,7 @@ namespace Storage.S3.Iam;
 /// <summary>
 /// Carries out a <see cref="MinioPlan"/> in one account. Each step bears repeating. Policies come first, then groups,
 /// and a user gets its keys in one write with its policies and groups. So no key works before all its Denies do.
+/// A user whose rights change is denied everything until that write: a mix of two exports may allow more than either.
 /// </summary>
 internal sealed class IdentityImport(UserStore users, IdentityStore identities, string account, TimeProvider time)
 {
@@ -39,6 +40,7 @@ internal sealed class IdentityImport(UserStore users, IdentityStore identities, 
         );
         ExpectRoom(IamLimits.Policies, plan.Policies.Keys, oldPolicies);
 
+        await SuspendUsersAsync(plan, oldUsers, oldGroups, cancellation);
         await WithdrawKeysAsync(plan, oldUsers, cancellation);
         foreach ((string name, string document) in plan.Policies)
         {
@@ -58,7 +60,8 @@ internal sealed class IdentityImport(UserStore users, IdentityStore identities, 
         foreach (PlannedIdentity user in plan.Users)
         {
             Identity opened = await OpenAsync(IdentityKind.User, user.Name, cancellation);
-            List<string> keys = await PutKeysAsync(opened, user.Keys, cancellation);
+            bool isOld = oldUsers.Exists(old => old.Id == opened.Id);
+            List<string> keys = await PutKeysAsync(opened, isOld, user.Keys, cancellation);
             await ChangeAsync(
                 opened,
                 now =>
@@ -122,6 +125,72 @@ internal sealed class IdentityImport(UserStore users, IdentityStore identities, 
 
     private ValueTask<List<Identity>> ListAsync(IdentityKind kind, CancellationToken cancellation) =>
         identities.ListAsync(account, kind, "", cancellation).Select(entry => entry.Identity).ToListAsync(cancellation);
+
+    // Those whom the plan lacks stay so, since they may have keys that were made here.
+    private async ValueTask SuspendUsersAsync(
+        MinioPlan plan,
+        List<Identity> oldUsers,
+        List<Identity> oldGroups,
+        CancellationToken cancellation
+    )
+    {
+        HashSet<string> changing = await FindChangingAsync(plan, oldGroups, cancellation);
+        var plannedUsers = plan.Users.ToDictionary(user => user.Name);
+        var groupNames = oldGroups.Where(one => one.IsFromMinio).ToDictionary(one => one.Id, one => one.Name);
+        foreach (Identity user in oldUsers.Where(user => user.IsFromMinio))
+        {
+            HashSet<string> groups = [.. user.Groups.Where(groupNames.ContainsKey).Select(id => groupNames[id])];
+            if (!plannedUsers.TryGetValue(user.Name, out PlannedIdentity? planned))
+            {
+                _problems.Add($"user {user.Name}: it is denied everything, since only an earlier import brought it");
+            }
+            else if (
+                HasPolicies(user, planned)
+                && groups.SetEquals(planned.Groups)
+                && !changing.Overlaps(user.Attached.Concat(user.Groups))
+            )
+            {
+                continue;
+            }
+
+            await ChangeAsync(user, now => now.WithPolicy(MinioPlan.InlineName, MinioPlan.DenyAll), cancellation);
+        }
+    }
+
+    // The ARNs of the policies, and the ids of the groups, that will say something else.
+    private async ValueTask<HashSet<string>> FindChangingAsync(
+        MinioPlan plan,
+        List<Identity> oldGroups,
+        CancellationToken cancellation
+    )
+    {
+        HashSet<string> changing = [];
+        foreach ((string name, string document) in plan.Policies)
+        {
+            if ((await identities.Policies.TryFindAsync(account, name, cancellation))?.Default.Document != document)
+            {
+                changing.Add(ArnOf(name));
+            }
+        }
+
+        var plannedGroups = plan.Groups.ToDictionary(one => one.Name);
+        foreach (Identity old in oldGroups)
+        {
+            if (
+                changing.Overlaps(old.Attached)
+                || (plannedGroups.TryGetValue(old.Name, out PlannedIdentity? planned) && !HasPolicies(old, planned))
+            )
+            {
+                changing.Add(old.Id);
+            }
+        }
+
+        return changing;
+    }
+
+    private bool HasPolicies(Identity identity, PlannedIdentity planned) =>
+        identity.Policies.GetValueOrDefault(MinioPlan.InlineName) == planned.Inline
+        && identity.Attached.SequenceEqual(WithPolicies(identity, planned).Attached);
 
     // They are not deleted, since the operator may have named the wrong file.
     private async ValueTask WithdrawKeysAsync(MinioPlan plan, List<Identity> present, CancellationToken cancellation)
@@ -199,7 +268,12 @@ internal sealed class IdentityImport(UserStore users, IdentityStore identities, 
                 identity.Attached.Where(arn => NamedPolicy.PathOf(arn) != Path).Concat(planned.Policies.Select(ArnOf))
             );
 
-    private async ValueTask<List<string>> PutKeysAsync(Identity user, PlannedKey[] keys, CancellationToken cancellation)
+    private async ValueTask<List<string>> PutKeysAsync(
+        Identity user,
+        bool isOld,
+        PlannedKey[] keys,
+        CancellationToken cancellation
+    )
     {
         var written = new List<string>();
         foreach (PlannedKey key in keys)
@@ -215,9 +289,15 @@ internal sealed class IdentityImport(UserStore users, IdentityStore identities, 
                 ExpiresUnixSeconds = key.ExpiresUnixSeconds,
                 CreatedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
             };
+            bool wasOff =
+                isOld && (await users.FindKeyAsync(key.Pair.AccessKey, cancellation)) is null or { IsInactive: true };
             if (await users.TryPutKeyAsync(key.Pair.AccessKey, record, cancellation))
             {
                 written.Add(key.Pair.AccessKey);
+                if (wasOff && key.IsActive)
+                {
+                    _problems.Add($"key {key.Pair.AccessKey}: it was inactive or missing here, and is active now");
+                }
             }
             else
             {

@@ -38,8 +38,10 @@ internal sealed class MinioPlan
     /// <summary>The name of the one inline policy that an import manages.</summary>
     internal const string InlineName = "minio";
 
+    /// <summary>The policy of whoever may do nothing.</summary>
+    internal const string DenyAll = """{"Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}""";
+
     private const int MostServiceAccounts = 1000;
-    private const string DenyAll = """{"Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}""";
     private const string AllowAll = """{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}""";
 
     private readonly MinioExport _export;
@@ -223,8 +225,10 @@ internal sealed class MinioPlan
             return new PlannedIdentity(name, [], all) { Keys = [.. keys.Where(IsUsable)] };
         }
 
-        return WithPolicies("user " + name, name, _export.UserPolicies.GetValueOrDefault(name, [])) with
+        PlannedIdentity planned = WithPolicies("user " + name, name, _export.UserPolicies.GetValueOrDefault(name, []));
+        return planned with
         {
+            Inline = user.IsEnabled ? planned.Inline : DenyAll, // it may have keys that were made here
             Groups = [.. _groupsOfUsers[name].Select(group => _groupNames[group])],
             Keys = [.. keys.Prepend(new PlannedKey(new(name, user.Secret), user.IsEnabled)).Where(IsUsable)],
         };

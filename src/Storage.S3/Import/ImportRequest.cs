@@ -28,6 +28,10 @@ public sealed record ImportRequest(
     /// <summary>Stop once clients can use the bucket here. A later run copies the data.</summary>
     public bool ListsOnly { get; init; }
 
+    /// <summary>It is one of all buckets of the store. Once it is finished, it is left alone until
+    /// <see cref="S3Import.EndStoreAsync"/>.</summary>
+    public bool IsOfWholeStore { get; init; }
+
     /// <summary>Hears why requests to the other store are being repeated; or null.</summary>
     public Action<string>? Notice { get; init; }
 }

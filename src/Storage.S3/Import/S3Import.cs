@@ -104,6 +104,19 @@ public sealed class S3Import
         return StoreLister.ListAsync(new RemoteBucket(address, _time, Policy, notice).Client, cancellation);
     }
 
+    /// <summary>Forgets which buckets of a store are finished, once all of them are.</summary>
+    /// <param name="endpoint">The store.</param>
+    /// <param name="owner">The user who got them.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task EndStoreAsync(Uri endpoint, string owner, CancellationToken cancellation)
+    {
+        ICallerDirectory callers = new IamService(_pool.Client, _options, _time).Callers;
+        if (await callers.FindAccountAsync(owner, cancellation) is { } account)
+        {
+            await new FinishedImports(_pool, account, endpoint).ClearAsync(cancellation);
+        }
+    }
+
     private async Task<ImportReport> ImportAsync(
         ImportRequest request,
         Action<ImportProgress> tell,
@@ -113,6 +126,13 @@ public sealed class S3Import
         ICallerDirectory callers = new IamService(_pool.Client, _options, _time).Callers;
         Caller owner = await callers.FindAccountAsync(request.Owner, cancellation)
             ?? throw new InvalidOperationException($"There is no user '{request.Owner}'.");
+        FinishedImports? finished = request.IsOfWholeStore ? new(_pool, owner, request.Endpoint) : null;
+        if (finished is not null && await RecallAsync(finished, request.Bucket, cancellation) is { } earlier)
+        {
+            request.Notice?.Invoke("an earlier run has finished it, so later changes in the other store are not seen");
+            return earlier;
+        }
+
         var wanted = new ImportSource
         {
             Bucket = request.Bucket,
@@ -140,7 +160,13 @@ public sealed class S3Import
                     request.SessionToken is not null
                     || await callers.FindSecretAsync(wanted.AccessKey, "", cancellation) == wanted.SecretKey
                 );
-            return await CompareOnlyAsync(source, target, mayBeItself, tell, cancellation);
+            ImportReport equal = await CompareOnlyAsync(source, target, mayBeItself, tell, cancellation);
+            if (finished is not null)
+            {
+                await finished.AddAsync(target.Bucket, equal, cancellation);
+            }
+
+            return equal;
         }
 
         var problems = new ImportProblems();
@@ -173,7 +199,28 @@ public sealed class S3Import
         await copier.RunAsync(claim, tell, cancellation);
         var comparison = new ImportComparison(source, target, problems);
         await comparison.RunAsync(tell, cancellation);
-        return await EndAsync(claim, target, comparison, problems, cancellation);
+        return await EndAsync(claim, target, comparison, problems, finished, cancellation);
+    }
+
+    // The mark is written before the import's record goes, so a stopped run may have left both.
+    private async ValueTask<ImportReport?> RecallAsync(
+        FinishedImports finished,
+        string bucket,
+        CancellationToken cancellation
+    )
+    {
+        if (await finished.FindAsync(bucket, cancellation) is not { } mark)
+        {
+            return null;
+        }
+
+        ImportSource? left = await _sources.FindAsync(mark.BucketId, cancellation);
+        if (left is { IsFinished: true })
+        {
+            await _sources.RemoveAsync(mark.BucketId, cancellation);
+        }
+
+        return left is { IsFinished: false } ? null : mark.Report;
     }
 
     private async ValueTask<BucketRecord> OpenAsync(
@@ -254,22 +301,14 @@ public sealed class S3Import
         ImportTarget target,
         ImportComparison comparison,
         ImportProblems problems,
+        FinishedImports? finished,
         CancellationToken cancellation
     )
     {
         ImportSource source = claim.Source;
         bool isComplete = comparison is { Differences: 0, HasRemoteData: false };
         long entered = isComplete ? await target.Ledger.CountAsync(cancellation) : 0;
-        await claim.WriteAsync(
-            comparison.Differences > 0 ? source.Unlisted() : source with { IsFinished = isComplete },
-            cancellation
-        );
-        if (isComplete)
-        {
-            await _sources.RemoveAsync(target.Bucket.Id, cancellation);
-        }
-
-        return new ImportReport(
+        var report = new ImportReport(
             comparison.Progress with
             {
                 IsComparing = false,
@@ -283,6 +322,21 @@ public sealed class S3Import
             Differences = comparison.Differences,
             RemovedThere = Math.Max(0, entered - comparison.Progress.Objects),
         };
+        if (isComplete && finished is not null)
+        {
+            await finished.AddAsync(target.Bucket, report, cancellation);
+        }
+
+        await claim.WriteAsync(
+            comparison.Differences > 0 ? source.Unlisted() : source with { IsFinished = isComplete },
+            cancellation
+        );
+        if (isComplete)
+        {
+            await _sources.RemoveAsync(target.Bucket.Id, cancellation);
+        }
+
+        return report;
     }
 
     // The same command again after it has succeeded, or after it was killed just before it could say so.

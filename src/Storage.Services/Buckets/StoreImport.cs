@@ -30,12 +30,14 @@ internal sealed class StoreImport(S3Context s3, ImportBucketsRequest request, Ur
 
         List<string> listed = [];
         int unready = 0;
+        bool isComplete = true;
         foreach (string bucket in buckets)
         {
             (BucketImport result, bool hasGaps) = await ImportAsync(bucket, listsOnly: true, cancellation);
             unready += hasGaps ? 1 : 0;
             if (result.Failed || result.Complete)
             {
+                isComplete &= result.Complete;
                 yield return result;
                 continue;
             }
@@ -55,12 +57,27 @@ internal sealed class StoreImport(S3Context s3, ImportBucketsRequest request, Ur
         );
         await foreach (BucketImport result in ImportEachAsync(listed, cancellation))
         {
+            isComplete &= result.Complete;
             yield return result;
         }
 
         foreach (string late in (await ListBucketsAsync(cancellation)).Except(buckets))
         {
+            isComplete = false;
             yield return Failure(late, "it was made in the other store meanwhile; stop the clients that write there");
+        }
+
+        if (isComplete)
+        {
+            await s3.RunAsync(
+                caller,
+                async () =>
+                {
+                    await _import.EndStoreAsync(endpoint, owner, cancellation);
+                    return true;
+                },
+                cancellation
+            );
         }
     }
 
@@ -121,6 +138,7 @@ internal sealed class StoreImport(S3Context s3, ImportBucketsRequest request, Ur
                 SessionToken = keys.SessionToken,
                 AcceptsUnverified = request.AcceptUnverified,
                 ListsOnly = listsOnly,
+                IsOfWholeStore = request.Buckets.Count == 0,
                 Notice = text => request.Notice(here, text),
             };
             try

@@ -25,9 +25,11 @@ internal static class MinioActions
             GetEncryptionConfiguration GetLifecycleConfiguration GetReplicationConfiguration ListBucket
             ListBucketMultipartUploads PutBucketNotification PutBucketObjectLockConfiguration PutBucketPolicy
             PutBucketTagging PutBucketVersioning PutEncryptionConfiguration PutLifecycleConfiguration
-            PutReplicationConfiguration ListenBucketNotification
+            ListenBucketNotification
             """
         ),
+        // In MinIO a rule needs a target, which only admin:SetBucketTarget can make.
+        Row("PutReplicationConfiguration", "", alsoDeniedBy: "PutReplicationConfiguration"),
         Row("ListBucketVersions", "ListBucketVersions ListBucket"),
         Row("GetBucketCORS", "GetBucketCors"),
         Row("PutBucketCORS", "PutBucketCors", alsoDeniedBy: "DeleteBucketCors"),
@@ -67,7 +69,12 @@ internal static class MinioActions
 
     private static readonly string[] s_known =
     [
-        .. OfStore.Concat(OfBuckets).Concat(OfObjects).SelectMany(row => row.DeniedBy.Append(row.Name)).Distinct(),
+        .. OfStore
+            .Concat(OfBuckets)
+            .Concat(OfObjects)
+            .Where(row => row.AllowedBy.Length > 0)
+            .SelectMany(row => row.DeniedBy.Append(row.Name))
+            .Distinct(),
     ];
 
     /// <summary>Whether MinIO takes a pattern to name an action. It minds the case of letters.</summary>

@@ -38,6 +38,21 @@ internal static class MinioPolicy
         return written;
     }
 
+    /// <summary>Checks a bucket's policy that a caller sets. In MinIO that could not change the rights of any user, so
+    /// an imported one may only open the bucket to the public.</summary>
+    /// <exception cref="Protocol.S3Exception">It is refused.</exception>
+    internal static void ExpectSettableBy(Caller caller, string text, bool bindsOwner)
+    {
+        if (caller.IsFromMinio && (bindsOwner || !Read(text, _ => { }).All(one => one.IsPlainlyPublic)))
+        {
+            throw new Protocol.S3Exception(
+                Protocol.S3Error.AccessDenied,
+                "A user from MinIO may set only policies like those of 'mc anonymous set', and none that binds the "
+                    + "owner. Use a key of the account itself."
+            );
+        }
+    }
+
     private static string Bounded(string text, string what) =>
         text.Length <= Longest
             ? text

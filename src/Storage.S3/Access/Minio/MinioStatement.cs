@@ -103,6 +103,11 @@ internal sealed class MinioStatement
             return [];
         }
 
+        if (kind == PolicyKind.Bucket && _isDenial)
+        {
+            _note("a Deny for * binds only anonymous callers, as it did in MinIO");
+        }
+
         // MinIO ignores the resources of a statement that has one of its administrative actions.
         bool deniesEverywhere =
             _isDenial && (_resources.Length == 0 || _actions.Any(action => action.Split(':') is [not "s3", _]));
