@@ -13,9 +13,8 @@ public sealed partial class MinioExportTests
 {
     private static readonly string[] s_values =
     [
-        .. @"null 1e999 true [] {} [null] '' '*' '\ud800' '\u001b' '~${' '~?' 'NotAction' 'NotResource' 'ANN' , '".Split(
-            ' '
-        ),
+        .. @"null 1e999 true [] {} [null] '' '*' '\ud800' '\u001b' '~${' '~?' , '".Split(' '),
+        .. "'NotAction' 'NotResource' 'ANN'".Split(' '),
         "'9999-12-31T23:59:59-14:00'",
         $"'{new string('a', 30_000)}'",
         new string('[', 100) + new string(']', 100),

@@ -1,5 +1,6 @@
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Logging.Abstractions;
+using Storage.Block;
 using Storage.Contracts;
 using Storage.S3;
 using Storage.S3Client;
