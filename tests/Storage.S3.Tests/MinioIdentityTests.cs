@@ -212,6 +212,19 @@ public sealed class MinioIdentityTests : IAsyncLifetime
         Assert.Equal(403, (await As("heir").TryCallAsync("iam", "CreateAccessKey", "UserName=idle")).Status);
     }
 
+    [Theory]
+    [InlineData("Allow", 204)]
+    [InlineData("Deny", 403)]
+    public async Task AnImportedUsersBucketPolicyCannotLockOthersOut(string effect, int status)
+    {
+        await _world.Admin.AddKeyAsync("bob", new("root", MinioFiles.Secret), default);
+        await ImportAsync();
+        string policy = AccountWorld.Policy(
+            $"{{'Effect':'{effect}','Principal':'*','Action':'s3:GetObject','Resource':'arn:aws:s3:::box/*'}}"
+        );
+        Assert.Equal(status, await As("of-root").StatusAsync("PUT /box?policy", policy));
+    }
+
     private void Edit(string file, string old, string text) =>
         _files[file] = _files[file].Replace(old, text, StringComparison.Ordinal);
 

@@ -86,6 +86,7 @@ internal sealed class AccessRequests(BucketStore buckets, ICallerDirectory calle
         string text = Encoding.UTF8.GetString(await call.Body.ReadAllAsync(LargestPolicy, call.Cancellation));
         bool binds = call.Header("x-amz-confirm-remove-self-bucket-access")
             .Equals("true", StringComparison.OrdinalIgnoreCase);
+        Minio.MinioPolicy.ExpectSettableBy(call.Caller, text, binds);
         string? ids = await callers.FindPrincipalIdsAsync(text, call.Cancellation);
         await buckets.ChangeAsync(
             bucket,
