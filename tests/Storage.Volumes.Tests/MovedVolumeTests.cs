@@ -187,6 +187,33 @@ public sealed class MovedVolumeTests
             }
         });
 
+    [Fact]
+    public void AVolumeMovesUnderItsGuestThoughADeadGatewayIsStillListed() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 7);
+            Task frozen = Task.CompletedTask;
+            await EnterAsync(_world.NewStore(before: (_, _) => frozen).Openers.CreateGateway("dead"));
+            frozen = new TaskCompletionSource().Task;
+
+            VolumeGateway gateway = Store.Openers.CreateGateway("alive");
+            Task<VolumeRegistration> entry = Task.FromResult(await EnterAsync(gateway));
+            gateway.LeaveAsked += _ => entry = LeaveForASecondAsync(entry);
+            await MoveAsync(_world.NewStore(times: new VolumeLockTimes()), "disk", "fast/disk");
+            Assert.Equal(Name("fast/disk"), (await entry).Volume.Info.Name);
+            Assert.Equal(7, await _world.ReadAsync("fast/disk"));
+
+            static async Task<VolumeRegistration> EnterAsync(VolumeGateway one) =>
+                await one.EnterAsync(await one.Store.OpenAsync(Name("disk")), new VolumeClient("192.0.2.1:1", []));
+
+            async Task<VolumeRegistration> LeaveForASecondAsync(Task<VolumeRegistration> before)
+            {
+                await (await before).LeaveAsync();
+                await Task.Delay(TimeSpan.FromSeconds(1), Store.Time);
+                return await EnterAsync(gateway);
+            }
+        });
+
     private static Task MoveAsync(VolumeStore store, string from, string to) =>
         store.Mover.MoveAsync(Name(from), Name(to)).AsTask();
 

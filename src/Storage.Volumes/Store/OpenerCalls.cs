@@ -74,6 +74,35 @@ public sealed class OpenerCalls(VolumeStore store)
         }
     }
 
+    /// <summary>Has the gateways close a volume for a moment. That moment passes while a dead one is waited for, so its
+    /// entry is then removed, and the others are asked again.</summary>
+    internal async ValueTask AskToLeaveAsync(VolumeInfo volume, CancellationToken cancellation)
+    {
+        long began = store.Time.GetTimestamp();
+        IReadOnlyList<VolumeOpener> alive = await AskAsync(volume.Name, GatewayRequest.Leave, cancellation);
+        HashSet<ulong> dead =
+        [
+            .. volume.Openers.All.Select(one => one.Session).Except(alive.Select(one => one.Session)),
+        ];
+        if (alive.Count == 0 || dead.Count == 0 || store.Time.GetElapsedTime(began) < store.LockTimes.Patience)
+        {
+            return;
+        }
+
+        var steps = new VolumeLockSteps(store.Client, volume);
+        for (bool isRemoved = false; !isRemoved; )
+        {
+            // The lock's holder may write until it is fenced, so snapshots have to know of it.
+            VolumeHead head = await steps.ReadAsync(cancellation);
+            VolumeOpeners rest = head.Openers.Without(one =>
+                dead.Contains(one.Session) && one.Gateway != head.Lock?.Holder
+            );
+            isRemoved = await steps.TryReplaceOpenersAsync(head, rest, enters: false, cancellation);
+        }
+
+        await AskAsync(volume.Name, GatewayRequest.Leave, cancellation);
+    }
+
     internal async ValueTask<IReadOnlyList<VolumeOpener>> AskAsync(
         VolumeName name,
         GatewayRequest request,

@@ -161,7 +161,7 @@ public sealed class VolumeMover(VolumeStore store)
 
         if (source.Openers.All.Count > 0)
         {
-            await store.Openers.AskAsync(source.Name, GatewayRequest.Leave, cancellation);
+            await store.Openers.AskToLeaveAsync(source, cancellation);
         }
 
         var volume = new Volume(store.Client, source, null, store);
