@@ -89,7 +89,7 @@ internal static class S3ImportCommand
                     );
                 }
 
-                if (!run.Json && request.Buckets.Count != 1)
+                if (!run.Json && request.Buckets.Count == 0)
                 {
                     run.Out.WriteLine($"All {results.Count} buckets that these keys see are here.");
                 }
