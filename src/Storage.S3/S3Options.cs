@@ -42,8 +42,12 @@ public sealed record S3Options
     /// Default 50 000.</summary>
     public int MostShardEntries { get; init; } = 50_000;
 
-    /// <summary>Over how many shards a range of keys is spread before it is split. A page of a listing reads so many
-    /// shards. Default 64.</summary>
+    /// <summary>Over how many shards a range of keys is spread before it is split, while its bucket has fewer than 64
+    /// ranges. A page of a listing reads so many shards. Default 8, as many as a new bucket has.</summary>
+    public int UsualRangeShards { get; init; } = 8;
+
+    /// <summary>The limit for any range. The ranges of very large buckets grow to it, because the bucket's record has
+    /// to list them all. Default 64.</summary>
     public int MostRangeShards { get; init; } = 64;
 
     /// <summary>Bytes per data object of the cluster, 64 KiB to 8 MiB. Default 4 MiB.</summary>

@@ -235,6 +235,7 @@ public sealed class ReplicationTests : IAsyncLifetime
             _gateway.Options with
             {
                 MostShardEntries = 1,
+                UsualRangeShards = 64,
             },
             TimeProvider.System
         ).CheckAsync(bucket, default);

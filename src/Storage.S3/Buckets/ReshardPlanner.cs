@@ -10,8 +10,9 @@ internal sealed record ReshardPlan(IndexRange[] Old, (byte[] From, int Shards)[]
 
 /// <summary>
 /// Decides how an index changes. A range whose shards are too full gets twice as many, up to
-/// <see cref="S3Options.MostRangeShards"/>; beyond that it is split into ranges that are half full. Neighbours that are
-/// almost empty are merged, so that a listing does not have to pass through many empty ranges.
+/// <see cref="S3Options.UsualRangeShards"/> or, in a very large bucket, <see cref="S3Options.MostRangeShards"/>; beyond
+/// that it is split into ranges that are half full. Neighbours that are almost empty are merged, so that a listing does
+/// not have to pass through many empty ranges.
 /// </summary>
 internal sealed class ReshardPlanner(Pool pool, S3Options options)
 {
@@ -20,6 +21,7 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
 
     private const int PageSize = 1000;
     private const int MostNewRanges = 64;
+    private const int ManyRanges = 64;
     private const int MostMerged = 16;
 
     // In a bucket's record a range takes this beside its first key, which is written in base64.
@@ -75,7 +77,11 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
     )
     {
         IndexRange range = layout.Ranges[at];
-        int shards = Widen(range.Shards, entries.Sum(), options.MostRangeShards);
+        int widest =
+            layout.Ranges.Length < ManyRanges
+                ? Math.Min(options.UsualRangeShards, options.MostRangeShards)
+                : options.MostRangeShards;
+        int shards = Widen(range.Shards, entries.Sum(), widest);
         var starts = new List<byte[]> { range.From };
         if (entries.Sum() > CapacityOf(shards))
         {

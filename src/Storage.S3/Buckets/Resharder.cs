@@ -39,6 +39,9 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
     private readonly ReplicationLog _unsent = new(pool);
     private readonly ReshardPlanner _planner = new(pool, options);
 
+    /// <summary>Is called when the copying of entries begins.</summary>
+    internal Action? Begun { get; init; }
+
     /// <summary>Makes one change of a bucket's index, if that needs one.</summary>
     /// <param name="name">The bucket's name.</param>
     /// <param name="cancellation">Gives up; the bucket keeps its index.</param>
@@ -114,6 +117,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
 
         try
         {
+            Begun?.Invoke();
             return await FillAsync(bucket, attempt, cancellation) && await ReplaceAsync(bucket, attempt, cancellation);
         }
         finally

@@ -223,7 +223,7 @@ internal sealed partial class GarbageCollector(
 
     private async ValueTask ReshardAsync(string name, HashSet<int> ranges, CancellationToken cancellation)
     {
-        var resharder = new Resharder(index, options, time);
+        var resharder = new Resharder(index, options, time) { Begun = () => LogResharding(logger, name) };
         try
         {
             for (int done = 0; done < MostReshardings && !_urgency.WasRefused; done++)
@@ -423,6 +423,9 @@ internal sealed partial class GarbageCollector(
 
     [LoggerMessage(2, LogLevel.Warning, "Collecting garbage stopped; it goes on at the next round")]
     private static partial void LogFailed(ILogger logger, Exception error);
+
+    [LoggerMessage(6, LogLevel.Information, "Bucket {Name} is getting new index shards")]
+    private static partial void LogResharding(ILogger logger, string name);
 
     [LoggerMessage(4, LogLevel.Information, "Bucket {Name} has new index shards")]
     private static partial void LogResharded(ILogger logger, string name);

@@ -73,6 +73,7 @@ internal sealed class S3World
             Options with
             {
                 MostShardEntries = 1,
+                UsualRangeShards = 64,
             },
             Clock(ahead)
         ).CheckAsync(bucket, default);
