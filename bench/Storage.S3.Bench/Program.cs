@@ -8,16 +8,19 @@ using Storage.S3.Bench;
 // it on a cluster and adds what the daemons spent.
 //
 //     s3-bench --endpoint URL --access-key KEY --secret-key KEY [--region us-east-1] --bucket NAME --load put|get|list
-//              [--bytes 4096] [--objects 1000] [--connections 16] [--seconds 5]
+//              [--bytes 4096] [--objects 1000] [--connections 16] [--seconds 5] [--folders 10]
 //
-//     put     writes objects under new keys; --objects ends it early
+//     put     writes objects under new keys; --objects ends it early. With --among N they lie among N keys of 'fill'
 //     get     reads objects of 'fill' at random
-//     list    lists 1 000 keys from a random one of them on
-//     fill    makes the bucket and --objects objects in it, whatever time that takes
+//     list    lists 1 000 keys from a random one of them on; or sends --query, whose parameters are sorted and encoded
+//     fill    makes the bucket and --objects objects in it, whatever time that takes; --first N skips N of them
 string load = Option("--load", "put");
 string bucket = Option("--bucket", "bench");
 int objects = int.Parse(Option("--objects", "1000"), CultureInfo.InvariantCulture);
 int connections = int.Parse(Option("--connections", "16"), CultureInfo.InvariantCulture);
+int folders = int.Parse(Option("--folders", "10"), CultureInfo.InvariantCulture);
+int among = int.Parse(Option("--among", "0"), CultureInfo.InvariantCulture);
+string query = Option("--query", "");
 double seconds =
     load == "fill" ? double.MaxValue : double.Parse(Option("--seconds", "5"), CultureInfo.InvariantCulture);
 var endpoint = new Uri(Option("--endpoint", "http://127.0.0.1:10808"));
@@ -43,7 +46,7 @@ if (load == "fill")
     }
 }
 
-long next = -1;
+long next = long.Parse(Option("--first", "0"), CultureInfo.InvariantCulture) - 1;
 long answered = 0;
 var latencies = new ConcurrentBag<List<double>>();
 var failures = new ConcurrentQueue<Exception>();
@@ -102,6 +105,7 @@ void Work(int number)
 
             byte[] head = load switch
             {
+                "list" when query.Length > 0 => signer.Head("GET", "/" + bucket, query, 0),
                 "list" => signer.Head(
                     "GET",
                     "/" + bucket,
@@ -109,6 +113,12 @@ void Work(int number)
                     0
                 ),
                 "get" => signer.Head("GET", $"/{bucket}/{Key(item)}", "", 0),
+                "put" when among > 0 => signer.Head(
+                    "PUT",
+                    $"/{bucket}/{Key(random.Next(among))}-{run[..8]}{item}",
+                    "",
+                    body.Length
+                ),
                 _ => signer.Head("PUT", $"/{bucket}/{run}{Key(item)}", "", body.Length),
             };
             double begun = clock.Elapsed.TotalMilliseconds;
@@ -125,6 +135,6 @@ void Work(int number)
     latencies.Add(taken);
 }
 
-static string Key(long item) => $"folder-{item % 10}/object-{item:d9}";
+string Key(long item) => $"folder-{item % folders}/object-{item:d9}";
 
 string Option(string name, string otherwise) => Array.IndexOf(args, name) is >= 0 and int at ? args[at + 1] : otherwise;
