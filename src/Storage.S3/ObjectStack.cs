@@ -46,7 +46,9 @@ internal sealed class ObjectStack
         Encryption = new ObjectEncryption(Secret, keys, options.Region);
 
         Feeds = new FeedKeeper(IndexPool, Buckets, time);
-        Notifier = new Notifier(topics, new FeedWriter(IndexPool, Feeds, time, logger), options.Region, time);
+        var feedWriter = new FeedWriter(IndexPool, Feeds, time, logger);
+        Notifier = new Notifier(topics, feedWriter, options.Region, time);
+        Index.CommitInDoubt = feedWriter.AddGapAsync;
 
         var protocol = new CommitProtocol(Changes, Data, time);
         Put = new PutHandler(Buckets, Index, protocol, Data, Encryption, Classes, Notifier, time);

@@ -166,14 +166,25 @@ public sealed partial class S3Gateway
         _cors.Attach(context, outcome);
         Introduce(context.Response, requestId);
         context.Features.Set<IUserNames>(_users);
-        if (HttpMethods.IsPost(context.Request.Method) || HttpMethods.IsPut(context.Request.Method))
+        bool isPutOrPost = HttpMethods.IsPost(context.Request.Method) || HttpMethods.IsPut(context.Request.Method);
+        if (isPutOrPost)
         {
             StoreEventsFirst(context, outcome, requestId);
         }
 
         try
         {
-            await ServeAsync(context, outcome);
+            try
+            {
+                await ServeAsync(context, outcome);
+            }
+            catch (Exception) when (isPutOrPost)
+            {
+                // The change may be committed, and only its answer have failed.
+                await _stack.Notifier.StoreAsync(context, outcome);
+                throw;
+            }
+
             await _stack.Notifier.StoreAsync(context, outcome);
         }
         catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)

@@ -88,6 +88,61 @@ public sealed class ListenerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task ARemovalThatAPutHasOvertakenIsNotTold()
+    {
+        await _accounts.PutAsync("k", "old");
+        await using BucketListener listener = await BucketListener.StartAsync(Writer);
+        int races = 0;
+        var client = new WatchedClient(World.Cluster)
+        {
+            Before = (name, _) => IsFeed(name) && races++ == 0 ? _accounts.PutAsync("k", "new") : Task.CompletedTask,
+        };
+        await Elsewhere(Writer, client).DoAsync("DELETE /box/k");
+        await _accounts.PutAsync("end", "");
+        await ExpectAsync(listener, "Put k", "Put end");
+    }
+
+    [Theory]
+    [InlineData("PUT /box/k", "x-amz-meta-a: b", "Put k")]
+    [InlineData("PUT /box/k", "x-amz-copy-source: box/old", "Copy k")]
+    [InlineData("DELETE /box/old", "user-agent: test", "DeleteMarkerCreated old")]
+    public async Task AChangeIsToldAlthoughItsClientHangsUpDuringTheCommit(string request, string header, string told)
+    {
+        await _accounts.PutAsync("old", "content");
+        await using BucketListener listener = await BucketListener.StartAsync(Writer);
+        using var hangUp = new CancellationTokenSource();
+        RawClient client = Elsewhere(Writer, new AfterCommit(World.Cluster, hangUp.Cancel)) with
+        {
+            Prepare = context => context.RequestAborted = hangUp.Token,
+        };
+        await client.SendAsync(request, "", header);
+        Assert.True(hangUp.IsCancellationRequested);
+        await _accounts.PutAsync("end", "");
+        await ExpectAsync(listener, told, "Put end");
+    }
+
+    [Theory]
+    [InlineData("PUT", 200, "Put k")]
+    [InlineData("DELETE", 404, "DeleteMarkerCreated k")]
+    public async Task WhicheverWriteLosesItsAnswerAChangeIsToldOrEndsTheListeners(string method, int after, string told)
+    {
+        bool wasCut = true;
+        for (int write = 0; wasCut; write++)
+        {
+            await InitializeAsync();
+            await Writer.DoAsync(method == "PUT" ? "DELETE /box/k" : "PUT /box/k");
+            await using BucketListener listener = await BucketListener.StartAsync(Writer);
+            var mortal = new MortalClient(World.Cluster, write, Fate.GivenUp);
+            await Elsewhere(Writer, mortal).SendAsync(method + " /box/k");
+            wasCut = mortal.IsReached;
+            string expected = await Writer.StatusAsync("HEAD /box/k") == after ? told : "Put end";
+            await _accounts.PutAsync("end", "");
+            string heard = await listener.NextAsync();
+            Assert.True(heard == expected || (wasCut && heard == "EventsLost"), $"write {write}: {heard}");
+        }
+    }
+
+    [Fact]
     public async Task AnUploadThatBeganBeforeTheListenerIsTold()
     {
         var reached = new TaskCompletionSource();
@@ -110,13 +165,13 @@ public sealed class ListenerTests : IAsyncLifetime
         await sdk.SetReplicationAsync("source", ("", "box"));
         await using BucketListener listener = await BucketListener.StartAsync(Elsewhere(Writer));
         await Writer.DoAsync("PUT /source/k", "content");
-        await World.ReplicateAsync("source");
+        await Elsewhere(Writer).Gateway.ReplicateOnceAsync("source", default);
         await Writer.DoAsync(
             "PUT /box?lifecycle",
             "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration>"
                 + "<Date>2020-01-01T00:00:00Z</Date></Expiration></Rule></LifecycleConfiguration>"
         );
-        await World.RunLifecycleAsync(TimeSpan.Zero);
+        await Elsewhere(Writer).Gateway.RunLifecycleOnceAsync(default);
         await ExpectAsync(listener, "Put k", "DeleteMarkerCreated k");
     }
 
@@ -425,10 +480,36 @@ public sealed class ListenerTests : IAsyncLifetime
                 {
                     MostConnections = 16,
                 },
-                new TestClock(ahead, 30),
+                new TestClock(ahead, 30, timerSpeed: 2), // faster timers would leave a feed no time to answer
                 NullLogger.Instance
             ),
         };
+
+    // Takes a step of the test when an object's entry was changed, before the gateway has the cluster's answer.
+    private sealed class AfterCommit(IObjectClient inner, Action step) : PassingClient(inner)
+    {
+        public override async ValueTask<OperationResult> ExecuteAsync(
+            long pool,
+            string objectName,
+            ObjectOperation operation,
+            OperationContext context,
+            CancellationToken cancellation = default
+        )
+        {
+            bool isCommit =
+                operation.IsWrite
+                && objectName.StartsWith(IndexLayout.Prefix, StringComparison.Ordinal)
+                && operation.EncodedSteps.IndexOf("o:"u8) >= 0;
+            OperationResult result = await Inner.ExecuteAsync(pool, objectName, operation, context, cancellation);
+            if (isCommit && result.IsOk)
+            {
+                step();
+                cancellation.ThrowIfCancellationRequested();
+            }
+
+            return result;
+        }
+    }
 
     // Feeds either do not answer, or lie on full OSDs.
     private sealed class TroubledFeeds(IObjectClient inner, bool hangs) : PassingClient(inner)

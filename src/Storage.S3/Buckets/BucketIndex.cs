@@ -4,6 +4,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
+using Storage.S3.Events;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
 using Storage.S3.Replication;
@@ -39,6 +40,9 @@ internal sealed class BucketIndex(Pool pool)
 
     /// <summary>Hears of versions that are to be copied to other buckets.</summary>
     internal Action<LoggedChange>? Logged { get; set; }
+
+    /// <summary>Hears of a commit that the cluster has neither confirmed nor refused.</summary>
+    internal Func<BucketRecord, Task>? CommitInDoubt { get; set; }
 
     /// <summary>The shards that were changed through it, with their buckets' names. The garbage collector takes them
     /// out.</summary>
@@ -494,7 +498,7 @@ internal sealed class BucketIndex(Pool pool)
     /// <param name="bucket">The bucket.</param>
     /// <param name="change">The change.</param>
     /// <param name="due">When that data may be removed.</param>
-    /// <param name="cancellation">Ends the wait.</param>
+    /// <param name="cancellation">Ends the wait, unless the bucket has listeners.</param>
     /// <returns>False if something that the change depends on is not so any more; nothing was done.</returns>
     internal async ValueTask<bool> TryCommitAsync(
         BucketRecord bucket,
@@ -519,10 +523,16 @@ internal sealed class BucketIndex(Pool pool)
             }
         }
 
-        PoolResult? result;
+        if (change.Settings.Documents.ContainsKey(FeedMark.Changes))
+        {
+            // A commit that is given up may still happen, and no listener would hear of it.
+            cancellation.ThrowIfCancellationRequested();
+            cancellation = CancellationToken.None;
+        }
+
         try
         {
-            result = await ChangeAsync(
+            PoolResult? result = await ChangeAsync(
                 bucket,
                 change.Settings,
                 shard,
@@ -530,27 +540,31 @@ internal sealed class BucketIndex(Pool pool)
                 evenIfFull: change.Frees,
                 cancellation
             );
+            if (result is null)
+            {
+                return false;
+            }
+
+            // What stands in the way may be our own work: the cluster forgets, on a busy PG in seconds, which
+            // operations it has carried out.
+            if (result.Value.Code != ResultCode.GuardFailed)
+            {
+                result.Value.ThrowUnlessOk("index of bucket " + bucket.Name);
+            }
+            else if (change.Proof is not { } proof || !await HasHappenedAsync(shard, change, proof, cancellation))
+            {
+                return false;
+            }
         }
         catch (StaleBucketException) when (!change.IsGuess)
         {
             // Removed since its entry was read: nothing to begin again with another bucket.
             throw new S3Exception(S3Error.NoSuchBucket);
         }
-
-        if (result is null)
+        catch (S3Exception error) when (error.Error == S3Error.ServiceUnavailable && CommitInDoubt is { } tell)
         {
-            return false;
-        }
-
-        // What stands in the way may be our own work: the cluster forgets, on a busy PG in seconds, which operations
-        // it has carried out.
-        if (result.Value.Code != ResultCode.GuardFailed)
-        {
-            result.Value.ThrowUnlessOk("index of bucket " + bucket.Name);
-        }
-        else if (change.Proof is not { } proof || !await HasHappenedAsync(shard, change, proof, cancellation))
-        {
-            return false;
+            await tell(bucket);
+            throw;
         }
 
         if (logged is not null)

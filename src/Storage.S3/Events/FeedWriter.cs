@@ -31,14 +31,26 @@ internal sealed partial class FeedWriter(Pool pool, FeedKeeper keeper, TimeProvi
             return true;
         }
 
-        byte[][] encoded = Array.ConvertAll(events, one => one.Encode());
+        Task<bool> stored = EnqueueAsync(bucket, mark, Array.ConvertAll(events, one => one.Encode()), afterGap: false);
+        return isRead || await stored;
+    }
+
+    /// <summary>Ends those who listen to a bucket's changes, since one may have happened without an event.</summary>
+    /// <returns>Ends after the first attempt. If that has failed, further ones follow.</returns>
+    internal Task AddGapAsync(BucketRecord bucket) =>
+        FeedMark.Of(bucket.Settings, FeedMark.Changes) is { } mark
+            ? EnqueueAsync(bucket, mark, [], afterGap: true)
+            : Task.CompletedTask;
+
+    private Task<bool> EnqueueAsync(BucketRecord bucket, FeedMark mark, byte[][] encoded, bool afterGap)
+    {
         Batch batch;
         bool isFirst;
         lock (_waiting)
         {
             isFirst = !_waiting.ContainsKey(mark);
             batch = isFirst ? _waiting[mark] = new Batch() : _waiting[mark];
-            if (batch.Events.Count >= BucketFeed.Backlog)
+            if (afterGap || batch.Events.Count >= BucketFeed.Backlog)
             {
                 batch.Events.Clear();
                 batch.FollowsGap = true;
@@ -52,7 +64,7 @@ internal sealed partial class FeedWriter(Pool pool, FeedKeeper keeper, TimeProvi
             WriteAllAsync(bucket, mark).Watch();
         }
 
-        return isRead || await batch.Stored.Task;
+        return batch.Stored.Task;
     }
 
     private async Task WriteAllAsync(BucketRecord bucket, FeedMark mark)
@@ -117,10 +129,9 @@ internal sealed partial class FeedWriter(Pool pool, FeedKeeper keeper, TimeProvi
     }
 
     [SuppressMessage("Design", "CA1031", Justification = "The requests that wait need an answer after any failure.")]
-    private static async Task<Exception?> FailureOfAsync(Func<CancellationToken, ValueTask> step)
+    private async Task<Exception?> FailureOfAsync(Func<CancellationToken, ValueTask> step)
     {
-        using var patience = new CancellationTokenSource();
-        patience.CancelAfter(s_patience);
+        using var patience = new CancellationTokenSource(s_patience, time);
         try
         {
             await step(patience.Token);
@@ -137,7 +148,7 @@ internal sealed partial class FeedWriter(Pool pool, FeedKeeper keeper, TimeProvi
         lock (_waiting)
         {
             Batch batch = _waiting[mark];
-            if (batch.Events.Count == 0 && !evenIfEmpty)
+            if (batch.Events.Count == 0 && !batch.FollowsGap && !evenIfEmpty)
             {
                 _waiting.Remove(mark);
                 return null;

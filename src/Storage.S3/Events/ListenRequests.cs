@@ -92,6 +92,7 @@ internal sealed class ListenRequests(ObjectStack stack, ICallerDirectory callers
                     throw new S3Exception(FeedCursor.EventsLost);
                 }
 
+                events = await OvertakenRemovals.DropAsync(stack.Index, bucket, events, call.Cancellation);
                 await SendAsync(call, bucket, events);
                 lastPing = isPingDue ? stack.Time.GetTimestamp() : lastPing;
             }

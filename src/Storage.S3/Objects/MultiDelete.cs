@@ -68,10 +68,7 @@ internal sealed class MultiDelete(ObjectChanges changes, Notifier notifier)
                     S3Xml.Child(item, "LastModifiedTime") ?? "",
                     S3Xml.Child(item, "Size") ?? ""
                 ),
-                // A removal that is given up may still happen, and no listener would hear of it.
-                FeedMark.IsAnyIn(bucket.Settings)
-                    ? CancellationToken.None
-                    : call.Cancellation,
+                call.Cancellation,
                 ObjectLock.Bypasses(access, bucket)
             );
             call.Outcome.AddRemoved(key, removal.VersionId, version is null && removal.IsMarker);
