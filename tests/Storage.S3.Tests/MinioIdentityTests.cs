@@ -168,7 +168,7 @@ public sealed class MinioIdentityTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task KeysThatWorkAgainAreNamed()
+    public async Task KeysThatWereChangedHereAreNamed()
     {
         await ImportAsync();
         await _world.Bob.CallAsync("iam", "UpdateAccessKey", "UserName=ann", "AccessKeyId=heir", "Status=Inactive");
@@ -177,6 +177,21 @@ public sealed class MinioIdentityTests : IAsyncLifetime
             ["key heir", "key reader", "policy no vault", "user root"],
             (await ImportAsync()).Problems.Select(line => line.Split(':')[0])
         );
+    }
+
+    [Theory]
+    [InlineData("'status':'on'", "'status':'off'")]
+    [InlineData("'parent':'ann'", "'parent':'nobody'")]
+    public async Task AnImportActivatesOnlyKeysThatAnImportHasDeactivated(string old, string text)
+    {
+        await ImportAsync();
+        await _world.Bob.CallAsync("iam", "UpdateAccessKey", "UserName=ann", "AccessKeyId=heir", "Status=Inactive");
+        Edit("svcaccts", old, text);
+        await ImportAsync();
+        Assert.Equal("ann", await WhoMayAsync("GET /box/k"));
+        _files["svcaccts"] = MinioFiles.Sample()["svcaccts"];
+        Assert.StartsWith("key heir: it stays inactive", (await ImportAsync()).Problems[0], StringComparison.Ordinal);
+        Assert.Equal("ann reader", await WhoMayAsync("GET /box/k"));
     }
 
     [Fact]

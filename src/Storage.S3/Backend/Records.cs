@@ -480,6 +480,10 @@ internal sealed record KeyRecord : IVersioned
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsImported { get; init; }
 
+    /// <summary>Only an import has made it inactive, so a later import may activate it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsInactiveByImport { get; init; }
+
     /// <summary>A policy that narrows what its holder may do with it, or null.</summary>
     public string? Policy { get; init; }
 

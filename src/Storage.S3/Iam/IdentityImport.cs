@@ -205,7 +205,7 @@ internal sealed class IdentityImport(UserStore users, IdentityStore identities, 
             {
                 if (await users.FindKeyAsync(key, cancellation) is { IsImported: true } old && old.Identity == user.Id)
                 {
-                    await users.SetKeyAsync(account, key, isInactive: true, cancellation);
+                    await users.SetKeyAsync(account, key, isInactive: true, cancellation, byImport: true);
                     _problems.Add($"key {key}: it is deactivated, since only an earlier import has brought it");
                 }
             }
@@ -284,17 +284,24 @@ internal sealed class IdentityImport(UserStore users, IdentityStore identities, 
                 Identity = user.Id,
                 Secret = key.Pair.SecretKey,
                 IsInactive = !key.IsActive,
+                IsInactiveByImport = !key.IsActive,
                 IsImported = true,
                 Policy = key.Policy,
                 ExpiresUnixSeconds = key.ExpiresUnixSeconds,
                 CreatedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
             };
-            bool wasOff =
-                isOld && (await users.FindKeyAsync(key.Pair.AccessKey, cancellation)) is null or { IsInactive: true };
+            KeyRecord? before = isOld ? await users.FindKeyAsync(key.Pair.AccessKey, cancellation) : null;
             if (await users.TryPutKeyAsync(key.Pair.AccessKey, record, cancellation))
             {
                 written.Add(key.Pair.AccessKey);
-                if (wasOff && key.IsActive)
+                if (key.IsActive && before is { IsInactive: true, IsInactiveByImport: false })
+                {
+                    _problems.Add(
+                        $"key {key.Pair.AccessKey}: it stays inactive, since it was deactivated here; "
+                            + "'aws iam update-access-key' activates it"
+                    );
+                }
+                else if (key.IsActive && isOld && before is null or { IsInactive: true })
                 {
                     _problems.Add($"key {key.Pair.AccessKey}: it was inactive or missing here, and is active now");
                 }

@@ -449,7 +449,8 @@ public sealed class UserStore : IUserNames
         string fullId,
         string accessKey,
         bool isInactive,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        bool byImport = false
     )
     {
         await _pool.ExpectLevelAsync(FormatLevel.S3Settings, cancellation);
@@ -460,11 +461,14 @@ public sealed class UserStore : IUserNames
 
         if (await FindKeyAsync(accessKey, cancellation) is { } key && key.User == fullId)
         {
-            await ReplaceKeyAsync(accessKey, key with { IsInactive = isInactive }, cancellation);
+            bool mayRevive = isInactive && byImport && (!key.IsInactive || key.IsInactiveByImport);
+            KeyRecord changed = key with { IsInactive = isInactive, IsInactiveByImport = mayRevive };
+            await ReplaceKeyAsync(accessKey, changed, cancellation);
         }
     }
 
-    /// <summary>Writes a key of an IAM user, who notes it itself, or replaces the one that this user has.</summary>
+    /// <summary>Writes a key of an IAM user, who notes it itself, or replaces the one that this user has. A key that
+    /// somebody has deactivated here stays inactive.</summary>
     /// <returns>False if somebody else has the key.</returns>
     internal async ValueTask<bool> TryPutKeyAsync(string accessKey, KeyRecord key, CancellationToken cancellation)
     {
@@ -473,6 +477,11 @@ public sealed class UserStore : IUserNames
         if (found is null || (found.User, found.Identity) != (key.User, key.Identity))
         {
             return false;
+        }
+
+        if (found is { IsInactive: true, IsInactiveByImport: false })
+        {
+            key = key with { IsInactive = true, IsInactiveByImport = false };
         }
 
         // A changed key gets the new time, which ends the sessions that came from it.
