@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using Grpc.Core;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
@@ -44,15 +45,15 @@ internal static class LocalCommands
             "storage endpoints",
             "storage endpoints --json | jq -r .s3"
         ).Does(
-            (run, _) =>
+            async (run, cancellation) =>
             {
                 ClusterEndpoints endpoints = GatewayEndpoints.AllOf(run.Cluster);
+                endpoints.S3Region = await FindRegionAsync(run.Cluster, cancellation).ConfigureAwait(false);
                 IEnumerable<string> lines =
                     from field in ClusterEndpoints.Descriptor.Fields.InDeclarationOrder()
                     where field.FieldNumber != ClusterEndpoints.CertificatesFieldNumber || endpoints.HasCertificates
                     select $"{field.Name, -18} {field.Accessor.GetValue(endpoints) ?? "-"}";
                 run.Print(endpoints, string.Join('\n', lines));
-                return Task.CompletedTask;
             }
         );
 
@@ -248,4 +249,26 @@ internal static class LocalCommands
             (run, cancellation) =>
                 LocalShutdown.RunAsync(ClusterFile.FindFolder(run.Data), line => run.Out.WriteLine(line), cancellation)
         );
+
+    // People also ask for the addresses of a cluster that is down.
+    private static async Task<string> FindRegionAsync(ClusterFile cluster, CancellationToken cancellation)
+    {
+        if (cluster.Monitors.Count == 0)
+        {
+            return cluster.S3Region;
+        }
+
+        try
+        {
+            using AdminClient admin = cluster.ConnectAdmin(new() { Timeout = TimeSpan.FromSeconds(3) });
+            return await cluster.ReadS3RegionAsync(admin, cancellation).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is RpcException or OperatorException)
+        {
+            Console.Error.WriteLine(
+                "The setting s3_region cannot be read, so the usual region is shown; 'storage status' tells why."
+            );
+            return cluster.S3Region;
+        }
+    }
 }

@@ -106,7 +106,7 @@ internal static class SettingValues
 
     public static SettingValues<string> RegionName() =>
         new("", "NAME", "is a name of up to 63 letters, digits, hyphens and underscores, as eu-central-1", text =>
-            (text.Length is > 0 and <= 63 && text.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_'), text)
+            (RegionNames.IsValid(text), text)
         );
 
     public static SettingValues<string[]> Origins() =>

@@ -83,7 +83,7 @@ public sealed class FaultRun(
             .ConfigureAwait(false);
         using var s3 = new S3Link(
             cluster.Daemons.First(daemon => daemon.Role == "s3").Address,
-            cluster.S3Region,
+            await cluster.ReadS3RegionAsync(admin, cancellation).ConfigureAwait(false),
             S3Credentials.TryRead(cluster.Folder)
                 ?? throw new OperatorException(
                     $"{S3Credentials.FileName} is missing in {cluster.Folder}; '{OperatorCommands.Up}' makes it."

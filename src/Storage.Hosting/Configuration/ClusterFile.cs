@@ -128,6 +128,17 @@ public sealed record ClusterFile
         return changed;
     }
 
+    /// <summary>The region with which clients sign: the setting <c>s3_region</c>, or else <see cref="S3Region"/>.
+    /// </summary>
+    public async Task<string> ReadS3RegionAsync(AdminClient admin, CancellationToken cancellation)
+    {
+        ConfigGetReply set = await admin.ConfigGetAsync(new ConfigGetRequest(), cancellationToken: cancellation);
+        return KnownSettings.Region.In(
+            name => set.Entries.FirstOrDefault(entry => $"{entry.Section}/{entry.Key}" == name)?.Value,
+            S3Region
+        );
+    }
+
     /// <summary>Writes down who the monitors are now.</summary>
     public async Task<ClusterFile> FollowMonitorsAsync(AdminClient admin, CancellationToken cancellation)
     {

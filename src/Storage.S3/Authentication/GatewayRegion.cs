@@ -10,7 +10,7 @@ namespace Storage.S3.Authentication;
 internal sealed class GatewayRegion(IObjectClient client, string usual)
 {
     // Signing keys are remembered with their regions, also those of wrong signatures.
-    private const int LongestName = 63;
+    private const int LongestName = RegionNames.Longest;
 
     /// <summary>The region in which clients are told that the buckets are.</summary>
     internal string Name => KnownSettings.Region.In(client.Map, usual);

@@ -64,10 +64,7 @@ internal sealed record BackupTargetRecord(
             "endpoint is no URL of a store: write http://HOST:PORT or https://HOST"
         );
         string region = request.Region.Length == 0 ? "us-east-1" : request.Region;
-        Expect(
-            region.Length <= 63 && region.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_'),
-            "region has up to 63 letters, digits, '-' or '_'"
-        );
+        Expect(RegionNames.IsValid(region), $"region has up to {RegionNames.Longest} letters, digits, '-' or '_'");
         Expect(request.Passphrase.Length <= LongestPassphrase, $"passphrase has up to {LongestPassphrase} bytes");
         Expect(request.Allow.Count <= MostPlaces, $"allow has up to {MostPlaces} entries");
         string[] path = (request.Url.StartsWith("s3://", StringComparison.Ordinal) ? request.Url[5..] : request.Url)
