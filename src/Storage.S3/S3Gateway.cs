@@ -33,6 +33,7 @@ public sealed partial class S3Gateway
     private readonly ILogger _logger;
     private readonly TimeProvider _time;
     private readonly ForwardedHeaders _forwarded;
+    private readonly RelayedRequests _relayed;
     private readonly DefaultCors _cors;
     private readonly UserStore _users;
     private readonly ICallerDirectory _callers;
@@ -71,6 +72,7 @@ public sealed partial class S3Gateway
         _users = iam.Users;
         _callers = iam.Callers;
         _stack = new ObjectStack(client, _users, kms, _sns, options, time, logger);
+        _relayed = new RelayedRequests(new Encryption.ClusterSecret(_stack.IndexPool));
         _signatures = new SignatureV4(options.Region, time, _callers.FindSecretAsync) { Regions = _stack.Region };
         _oldSignatures = new SignatureV2(options, time, _callers.FindSecretAsync);
 
@@ -234,6 +236,11 @@ public sealed partial class S3Gateway
     {
         CancellationToken cancellation = context.RequestAborted;
         ExpectContinue.Attach(context);
+        if (RelayedRequests.Is(context.Request) && !await _relayed.AdmitAsync(context))
+        {
+            return;
+        }
+
         if (_options.WebsiteOfHost(context.Request.Host.Host) is { } site)
         {
             string path = S3Uri.DecodedPath(context.Request);

@@ -105,6 +105,12 @@ public sealed class StoreClient(
         }
     }
 
+    /// <summary>Sends a request, and leaves the answer's body to the caller. A body that is cut is not resumed.
+    /// </summary>
+    /// <exception cref="StoreException">The store refuses it, or has failed in each attempt.</exception>
+    public async ValueTask<StoreDownload> DownloadAsync(StoreRequest request, CancellationToken cancellation) =>
+        new(await BeginAsync(request, new Attempts(policy, time, Tell), cancellation));
+
     /// <summary>Repeats a request until the headers of a successful answer have arrived.</summary>
     internal async ValueTask<Exchange> BeginAsync(
         StoreRequest request,

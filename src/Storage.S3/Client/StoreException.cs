@@ -11,6 +11,9 @@ public sealed class StoreException(string message, Exception? inner = null) : IO
     /// <summary>The S3 error code of the refusal, such as <c>NoSuchKey</c>; empty if the store sent none.</summary>
     public string Code { get; init; } = "";
 
+    /// <summary>The store's own words for the refusal, without its address; empty if it sent none.</summary>
+    public string Reason { get; init; } = "";
+
     /// <summary>Whether the same request may succeed later. The client has already repeated it.</summary>
     public bool IsTransient { get; init; }
 

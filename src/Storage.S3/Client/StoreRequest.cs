@@ -1,3 +1,5 @@
+using System.Xml.Linq;
+
 namespace Storage.S3Client;
 
 /// <summary>A request to a bucket. It is sent again after a transient failure, so it must bear that.</summary>
@@ -5,6 +7,9 @@ namespace Storage.S3Client;
 /// <param name="Key">The object, or empty for the bucket.</param>
 public sealed record StoreRequest(HttpMethod Method, string Key)
 {
+    /// <summary>The service that its signature names: <c>s3</c>, <c>iam</c> or <c>sts</c>.</summary>
+    public string Service { get; init; } = "s3";
+
     /// <summary>Its parameters, not encoded.</summary>
     public IReadOnlyList<(string Name, string Value)> Query { get; init; } = [];
 
@@ -26,7 +31,29 @@ public sealed record StoreRequest(HttpMethod Method, string Key)
 /// <summary>A successful answer that has arrived whole.</summary>
 /// <param name="Message">Its status and headers; it holds no connection any more.</param>
 /// <param name="Body">Its body.</param>
-public sealed record StoreAnswer(HttpResponseMessage Message, byte[] Body);
+public sealed record StoreAnswer(HttpResponseMessage Message, byte[] Body)
+{
+    /// <summary>Reads the body as XML.</summary>
+    /// <exception cref="StoreException">It is no XML, or it reports an error. Long work, such as a copy, can fail after
+    /// the status 200 was sent.</exception>
+    public XElement ReadDocument()
+    {
+        XElement document = StoreXml.TryParse(Body) ?? throw new StoreException("the store's answer is no XML");
+        if (document.Name.LocalName != "Error")
+        {
+            return document;
+        }
+
+        string code = document.Text("Code") ?? "";
+        throw new StoreException("the store reports an error after it has begun its answer")
+        {
+            Status = 500,
+            Code = code,
+            Reason = document.Text("Message") ?? "",
+            IsTransient = code is "InternalError" or "ServiceUnavailable" or "SlowDown",
+        };
+    }
+}
 
 /// <summary>A range of bytes of one version of an object.</summary>
 /// <param name="Key">The object.</param>

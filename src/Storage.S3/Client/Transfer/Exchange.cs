@@ -103,6 +103,7 @@ internal sealed class Exchange(HttpResponseMessage message, StallTimer stall, st
     {
         int status = (int)message.StatusCode;
         XElement? document = StoreXml.TryParse(await ReadAllAsync(LongestError, cancellation));
+        document = document?.Elements().FirstOrDefault(one => one.Name.LocalName == "Error") ?? document; // as in IAM
         string code = Printable(document?.Text("Code") ?? message.StatusCode.ToString());
         string text = Printable(document?.Text("Message") ?? message.ReasonPhrase ?? "");
         if (message.Headers.Location is { } location)
@@ -114,6 +115,7 @@ internal sealed class Exchange(HttpResponseMessage message, StallTimer stall, st
         {
             Status = status,
             Code = code,
+            Reason = text,
             IsTransient =
                 status is 408 or 429 or (>= 500 and not (501 or 505 or 507))
                 || code

@@ -69,7 +69,7 @@ internal static class RequestSigner
         string names = string.Join(';', signed.Keys);
         string lines = string.Concat(signed.Select(header => $"{header.Key}:{header.Value}\n"));
         string canonical = $"{request.Method}\n{path}\n{query}\n{lines}\n{names}\n{payload}";
-        string[] steps = [time[..8], address.Region, "s3", "aws4_request"];
+        string[] steps = [time[..8], address.Region, request.Service, "aws4_request"];
         string scope = string.Join('/', steps);
         byte[] signature = steps
             .Append($"AWS4-HMAC-SHA256\n{time}\n{scope}\n{Hash(Encoding.UTF8.GetBytes(canonical))}")

@@ -1,0 +1,66 @@
+using System.Net;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using Storage.Client;
+using Storage.S3.Backend;
+using Storage.S3.Encryption;
+
+namespace Storage.S3.Authentication;
+
+/// <summary>The browser for which a dashboard sends a request.</summary>
+/// <param name="Address">Its IP address; null if that is not known.</param>
+/// <param name="IsSecure">Whether the request's whole way is protected.</param>
+public sealed record RelayedClient(IPAddress? Address, bool IsSecure);
+
+/// <summary>
+/// The key by which a dashboard and an S3 gateway know each other. Both derive it from a secret in the pool of indexes,
+/// which no tenant can read. The header <see cref="Header"/> has one of three values:
+/// <code>
+/// CHALLENGE             in OPTIONS: the dashboard asks for a proof
+/// HMAC                  in its answer: covers the challenge and the gateway's certificate
+/// ADDRESS SCHEME HMAC   in other requests: names the browser, and covers the header Authorization
+/// </code>
+/// </summary>
+public sealed class RelayKey
+{
+    /// <summary>The header's name.</summary>
+    public const string Header = "x-storage-relay";
+
+    private readonly byte[] _key = new byte[32];
+
+    internal RelayKey(byte[] secret) => HKDF.DeriveKey(HashAlgorithmName.SHA256, secret, _key, [], "dashboard relay"u8);
+
+    /// <summary>Reads a cluster's key.</summary>
+    public static async Task<RelayKey> ReadAsync(IObjectClient client, CancellationToken cancellation) =>
+        new(await new ClusterSecret(Pool.OfIndex(client, new S3Options(), TimeProvider.System)).GetAsync(cancellation));
+
+    /// <summary>Names a certificate in a proof; empty for none.</summary>
+    public static string FingerprintOf(X509Certificate? certificate) =>
+        certificate?.GetCertHashString(HashAlgorithmName.SHA256) ?? "";
+
+    /// <summary>The answer to a challenge of a gateway that shows a certain certificate.</summary>
+    public string Prove(string challenge, string fingerprint) => Sign($"gateway\n{fingerprint}\n{challenge}");
+
+    /// <summary>The header's value for one signed request. It is of no use for any other request.</summary>
+    public string Vouch(RelayedClient client, string authorization)
+    {
+        string claim = $"{client.Address?.ToString() ?? "-"} {(client.IsSecure ? "https" : "http")}";
+        return $"{claim} {SignClaim(claim, authorization)}";
+    }
+
+    /// <summary>Reads what <see cref="Vouch"/> wrote; null if it was not made with this key for this request.</summary>
+    internal RelayedClient? Check(string value, string authorization) =>
+        value.Split(' ', 3) is [var address, var scheme, var signature]
+        && CryptographicOperations.FixedTimeEquals(
+            Encoding.UTF8.GetBytes(signature),
+            Encoding.UTF8.GetBytes(SignClaim($"{address} {scheme}", authorization))
+        )
+            ? new RelayedClient(IPAddress.TryParse(address, out IPAddress? known) ? known : null, scheme == "https")
+            : null;
+
+    private string SignClaim(string claim, string authorization) => Sign($"client\n{claim}\n{authorization}");
+
+    private string Sign(string text) =>
+        Convert.ToHexStringLower(HMACSHA256.HashData(_key, Encoding.UTF8.GetBytes(text)));
+}
