@@ -84,7 +84,7 @@ addEventListener("DOMContentLoaded", async () => {
   });
   for (let seconds; (seconds = Number(document.querySelector("main").dataset.every)); ) {
     await new Promise((done) => setTimeout(done, seconds * 1000));
-    if (!document.hidden && document.getElementById("live").checked) await refresh();
+    if (!document.hidden && document.getElementById("live")?.checked !== false) await refresh();
   }
 });
 
@@ -94,7 +94,7 @@ addEventListener("change", ({ target }) => {
 
 addEventListener("submit", (event) => {
   const form = event.target;
-  if (form.getAttribute("action") === "/change") keepTyped(form);
+  if (form.getAttribute("action")?.endsWith("/change")) keepTyped(form);
   if (!form.dataset.upload) return;
   event.preventDefault();
   const file = form.elements.file.files[0], state = form.querySelector("output");

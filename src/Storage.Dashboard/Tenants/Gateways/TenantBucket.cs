@@ -1,0 +1,94 @@
+using System.Xml.Linq;
+using Storage.Coding;
+using Storage.S3Client;
+
+namespace Storage.Dashboard.Tenants;
+
+/// <summary>A row of a listing: a folder, an object, a version or a delete marker.</summary>
+internal sealed record BrowsedEntry(string Key, long? Size = null, string Modified = "", string Version = "")
+{
+    public bool IsFolder { get; init; }
+
+    public bool IsDeleted { get; init; }
+
+    public bool IsLatest { get; init; } = true;
+
+    /// <summary>Reads the rows of a listing, with the folders first.</summary>
+    public static IEnumerable<BrowsedEntry> AllOf(XElement list) =>
+        list.Named("CommonPrefixes")
+            .Select(folder => new BrowsedEntry(folder.KeyOf("Prefix")) { IsFolder = true })
+            .Concat(list.Named("Contents", "Version", "DeleteMarker").Select(Of));
+
+    private static BrowsedEntry Of(XElement row) =>
+        new(row.KeyOf("Key"), (long?)row.Named("Size").FirstOrDefault(), row.TextOf("LastModified"))
+        {
+            Version = row.TextOf("VersionId"),
+            IsDeleted = row.Name.LocalName == "DeleteMarker",
+            IsLatest = row.TextOf("IsLatest") != "false",
+        };
+}
+
+/// <summary>A visitor's requests about one bucket.</summary>
+internal sealed class TenantBucket(GatewayClient gateway, string name)
+{
+    /// <summary>The most rows of a page. A page is one request, however large the bucket is.</summary>
+    public const int PageRows = 100;
+
+    public GatewayClient Gateway => gateway;
+
+    // With a slash, or without a name, a request would be about something else than this bucket.
+    public string Name { get; } =
+        name.Length is >= 3 and <= 63 && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-')
+            ? name
+            : throw new OperatorException("a bucket's name has 3 to 63 small letters, digits, dots and hyphens.");
+
+    /// <summary>A parameter or header, or nothing if its value is empty.</summary>
+    public static (string Name, string Value)[] Optional(string key, string value) =>
+        value.Length == 0 ? [] : [(key, value)];
+
+    public Task<StoreAnswer> SendAsync(StoreRequest request, CancellationToken cancellation) =>
+        gateway.SendAsync(Name, request, cancellation);
+
+    /// <summary>Lists a page of the folders and objects that begin with a prefix.</summary>
+    public async Task<ListPage<BrowsedEntry>> ListAsync(
+        string prefix,
+        string page,
+        bool withDeleted,
+        CancellationToken cancellation
+    )
+    {
+        // A key marker without a version skips the key's older versions, however many it has.
+        (string, string)[] query = withDeleted
+            ? [("versions", ""), .. Optional("key-marker", page)]
+            : [("list-type", "2"), .. Optional("continuation-token", page)];
+        XElement list = await ReadListingAsync(prefix, query, cancellation);
+        return new(
+            [.. BrowsedEntry.AllOf(list).Where(row => row.IsLatest)],
+            withDeleted ? list.KeyOf("NextKeyMarker") : list.TextOf("NextContinuationToken")
+        );
+    }
+
+    /// <summary>Reads one page of a listing, whose kind and place the query gives.</summary>
+    public Task<XElement> ReadListingAsync(string prefix, (string, string)[] query, CancellationToken cancellation) =>
+        ReadAsync(
+            [("prefix", prefix), ("delimiter", "/"), ("encoding-type", "url"), ("max-keys", $"{PageRows}"), .. query],
+            cancellation
+        );
+
+    /// <summary>Gives <c>Enabled</c> or <c>Suspended</c>; empty if the bucket has never kept versions.</summary>
+    public async Task<string> ReadVersioningAsync(CancellationToken cancellation) =>
+        (await ReadAsync([("versioning", "")], cancellation)).TextOf("Status");
+
+    public Task KeepVersionsAsync(CancellationToken cancellation) =>
+        SendAsync(
+            new StoreRequest(HttpMethod.Put, "")
+            {
+                Query = [("versioning", "")],
+                Body = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"u8.ToArray(),
+            },
+            cancellation
+        );
+
+    private async Task<XElement> ReadAsync((string, string)[] query, CancellationToken cancellation) =>
+        (await SendAsync(new StoreRequest(HttpMethod.Get, "") { Query = query }, cancellation)).ReadDocument();
+}

@@ -1,0 +1,107 @@
+using System.Text;
+using System.Xml.Linq;
+using Storage.Coding;
+using Storage.S3Client;
+
+namespace Storage.Dashboard.Tenants;
+
+/// <summary>What an object's page says of it.</summary>
+internal sealed record BrowsedFile(long Size, string Type, DateTimeOffset Modified);
+
+/// <summary>A visitor's requests about one object, or about one of its versions.</summary>
+internal sealed class TenantObject(TenantBucket bucket, string key, string version = "")
+{
+    // A copy takes these from its request, and not from its source.
+    private static readonly string[] s_kept =
+    [
+        "x-amz-storage-class",
+        "x-amz-server-side-encryption",
+        "x-amz-server-side-encryption-aws-kms-key-id",
+    ];
+
+    public TenantBucket Bucket => bucket;
+
+    // Without a key, a request would be about the bucket itself.
+    public string Key { get; } =
+        Encoding.UTF8.GetByteCount(key) is > 0 and <= 1024
+            ? key
+            : throw new OperatorException("a file's name has 1 to 1024 bytes, with its folders.");
+
+    /// <summary>Empty for the current version.</summary>
+    public string Version => version;
+
+    public StoreRequest Request(HttpMethod method, params (string, string)[] query) =>
+        new(method, Key) { Query = [.. query, .. TenantBucket.Optional("versionId", version)] };
+
+    public Task<StoreAnswer> SendAsync(StoreRequest request, CancellationToken cancellation) =>
+        bucket.SendAsync(request, cancellation);
+
+    /// <summary>Describes the object. Null if it is missing or deleted, if the login may not read it, or if reading it
+    /// needs its customer's encryption key.</summary>
+    public async Task<BrowsedFile?> FindAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            var found = (await SendAsync(Request(HttpMethod.Head), cancellation)).Message.Content.Headers;
+            return new(found.ContentLength ?? 0, found.ContentType?.MediaType ?? "", found.LastModified ?? default);
+        }
+        catch (StoreException e) when (e.Status is 400 or 403 or 404 or 405)
+        {
+            return null;
+        }
+    }
+
+    public async Task<byte[]> ReadBeginningAsync(int bytes, CancellationToken cancellation) =>
+        (await SendAsync(Get([("Range", $"bytes=0-{bytes - 1}")]) with { LongestAnswer = bytes }, cancellation)).Body;
+
+    /// <summary>Begins to read the object, or the part of it that headers such as <c>Range</c> name.</summary>
+    public Task<StoreDownload> OpenAsync((string, string)[] range, CancellationToken cancellation) =>
+        bucket.Gateway.OpenAsync(bucket.Name, Get(range), cancellation);
+
+    /// <summary>Lists a page of the key's versions, from the newest one.</summary>
+    public async Task<ListPage<BrowsedEntry>> ListVersionsAsync(string page, CancellationToken cancellation)
+    {
+        (string, string)[] after = page.Length == 0 ? [] : [("key-marker", Key), ("version-id-marker", page)];
+        XElement list = await bucket.ReadListingAsync(Key, [("versions", ""), .. after], cancellation);
+        return new(
+            [.. BrowsedEntry.AllOf(list).Where(row => row.Key == Key)],
+            list.KeyOf("NextKeyMarker") == Key ? list.TextOf("NextVersionIdMarker") : ""
+        );
+    }
+
+    public Task DeleteAsync(CancellationToken cancellation) => SendAsync(Request(HttpMethod.Delete), cancellation);
+
+    /// <summary>Makes a copy of this version the current one.</summary>
+    public async Task RestoreAsync(CancellationToken cancellation)
+    {
+        var old = (await SendAsync(Request(HttpMethod.Head), cancellation)).Message.Headers;
+        string source = $"{bucket.Name}/{Uri.EscapeDataString(Key)}?versionId={Uri.EscapeDataString(version)}";
+        var copy = new StoreRequest(HttpMethod.Put, Key)
+        {
+            Headers =
+            [
+                ("x-amz-copy-source", source),
+                .. s_kept.Where(name => old.Contains(name)).Select(name => (name, old.GetValues(name).First())),
+            ],
+        };
+        (await SendAsync(copy, cancellation)).ReadDocument(); // a long copy reports its failure in the document
+    }
+
+    /// <summary>Removes the delete markers above the newest version. They are read now and not taken from the page:
+    /// the id <c>null</c> may have passed from a marker to new data since the page was shown.</summary>
+    public async Task UndeleteAsync(CancellationToken cancellation)
+    {
+        ListPage<BrowsedEntry> versions = await ListVersionsAsync("", cancellation);
+        if (versions.Next.Length == 0 && versions.Rows.All(row => row.IsDeleted))
+        {
+            throw new FileNotFoundException("no version of this file is left. Upload it again.");
+        }
+
+        foreach (BrowsedEntry marker in versions.Rows.TakeWhile(row => row.IsDeleted))
+        {
+            await new TenantObject(bucket, Key, marker.Version).DeleteAsync(cancellation);
+        }
+    }
+
+    private StoreRequest Get((string, string)[] range) => Request(HttpMethod.Get) with { Headers = range };
+}

@@ -1,0 +1,120 @@
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Storage.Daemons.Monitors;
+using Storage.Daemons.Web;
+using Storage.Dashboard.Tenants.Views;
+using Storage.S3.Authentication;
+
+namespace Storage.Dashboard.Tenants;
+
+/// <summary>A tenant's own pages, below <c>/my</c>. They decide no right: an S3 gateway judges what concerns buckets
+/// and keys, and the services judge what concerns volumes.</summary>
+internal sealed class TenantSite(ClusterObserver view, ChangeRunner runner)
+{
+    // The largest form has the entity tags of 10 000 parts, or 100 long keys that are encoded twice.
+    private const int LargestForm = 640 << 10;
+
+    private readonly TenantLimit _requests = new("requests", each: 8, all: 64, perMinute: 1200, TimeProvider.System);
+    private readonly TenantLimit _transfers = new("transfers", each: 8, all: 64, perMinute: 9000, TimeProvider.System);
+    private readonly TenantChanges _changes = new(runner);
+    private readonly GatewayFinder _gateways = new(
+        () => GatewayCandidates.Of(view.Map),
+        cancellation => ReadKeyAsync(view, cancellation),
+        text => view.Context.WarnOfConnection(text),
+        TimeProvider.System
+    );
+
+    /// <summary>Whether a request is for these pages.</summary>
+    public static bool Serves(Visit visit) =>
+        visit.Call.Request.Path.StartsWithSegments("/my", StringComparison.Ordinal);
+
+    /// <summary>Answers a request of a visitor who has logged in.</summary>
+    public async Task ServeAsync(Visit visit)
+    {
+        HttpContext call = visit.Call;
+        var tenant = new TenantVisit(visit, _gateways);
+        call.Features.Set(tenant);
+        bool isUpload = call.Request.Path.StartsWithSegments("/my/upload", StringComparison.Ordinal);
+        bool isTransfer =
+            call.Request.Path.Value is "/my/download" or "/my/preview" or "/my/upload" or "/my/upload/part";
+        try
+        {
+            using IDisposable slot = (isTransfer ? _transfers : _requests).Enter(tenant.Party);
+            if (HttpMethods.IsPost(call.Request.Method))
+            {
+                call.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = LargestForm;
+                await call.Request.ReadFormAsync(call.RequestAborted);
+            }
+
+            await RouteAsync(tenant);
+        }
+        catch (Exception e) when (TenantRefusal.Of(e) is { } refusal)
+        {
+            if (call.Response.HasStarted || call.RequestAborted.IsCancellationRequested)
+            {
+                call.Abort(); // only so does a browser know that a download is not whole
+            }
+            else if (isUpload)
+            {
+                await DaemonWeb.AnswerAsync(call, refusal.Status, refusal.Text);
+            }
+            else
+            {
+                Visit refused = visit with { Message = refusal.Text };
+                await PageRenderer.RenderAsync(refused, typeof(OwnProblem), refusal.Status);
+            }
+        }
+    }
+
+    private static async Task<RelayKey> ReadKeyAsync(ClusterObserver monitor, CancellationToken cancellation)
+    {
+        MonitorDataClient client = await monitor.OpenClientAsync(cancellation);
+        return await client.CallAsync(all => RelayKey.ReadAsync(all.Context.SharedClient, cancellation));
+    }
+
+    private static Type PageOf(TenantVisit tenant, string? path) =>
+        path switch
+        {
+            "/my" or "/my/" => tenant is { Login: null, Places.Length: > 0 } ? typeof(OwnVolumes) : typeof(OwnBuckets),
+            "/my/bucket" => typeof(OwnBucket),
+            "/my/object" => typeof(OwnObject),
+            "/my/keys" => typeof(OwnKeys),
+            "/my/volumes" => typeof(OwnVolumes),
+            "/my/volume" => typeof(OwnVolume),
+            "/my/backups" => typeof(OwnBackups),
+            "/my/jobs" => typeof(OwnJobs),
+            "/my/usage" => typeof(OwnUsage),
+            _ => throw new FileNotFoundException("there is no such page."),
+        };
+
+    private Task RouteAsync(TenantVisit tenant)
+    {
+        HttpContext call = tenant.Visit.Call;
+        var forms = new TenantForms(tenant);
+        return (call.Request.Method, call.Request.Path.Value) switch
+        {
+            ("GET", "/my/download") => BrowserDownload.SendAsync(call, tenant.Stored, isPreview: false),
+            ("GET", "/my/preview") => BrowserDownload.SendAsync(call, tenant.Stored, isPreview: true),
+            ("GET", var path) => PageRenderer.RenderAsync(tenant.Visit, PageOf(tenant, path)),
+            ("PUT", "/my/upload") => new BrowserUpload(call, tenant.Stored).PutAsync(),
+            ("POST", "/my/upload/begin") => new BrowserUpload(call, tenant.Stored).BeginAsync(),
+            ("PUT", "/my/upload/part") => new BrowserUpload(call, tenant.Stored).PutPartAsync(),
+            ("POST", "/my/upload/complete") => new BrowserUpload(call, tenant.Stored).CompleteAsync(),
+            ("POST", "/my/upload/abort") => new BrowserUpload(call, tenant.Stored).AbortAsync(),
+            ("POST", "/my/bucket/create") => forms.CreateBucketAsync(),
+            ("POST", "/my/bucket/remove") => forms.RemoveBucketAsync(),
+            ("POST", "/my/bucket/keep-versions") => forms.KeepVersionsAsync(),
+            ("POST", "/my/bucket/create-folder") => forms.CreateFolderAsync(),
+            ("POST", "/my/bucket/delete-files") => forms.DeleteFilesAsync(),
+            ("POST", "/my/object/delete") => forms.ChangeObjectAsync(tenant.Stored.DeleteAsync),
+            ("POST", "/my/object/restore") => forms.ChangeObjectAsync(tenant.Stored.RestoreAsync),
+            ("POST", "/my/object/undelete") => forms.ChangeObjectAsync(tenant.Stored.UndeleteAsync),
+            ("POST", "/my/object/share") => forms.ShareAsync(),
+            ("POST", "/my/keys/create") => forms.ShowKeysAsync(tenant.Account.CreateKeyAsync),
+            ("POST", "/my/keys/temporary") => forms.ShowKeysAsync(tenant.Account.GetTemporaryKeysAsync),
+            ("POST", "/my/keys/remove") => forms.RemoveKeyAsync(),
+            ("POST", "/my/change") => _changes.StartAsync(tenant),
+            _ => throw new FileNotFoundException("there is no such page."),
+        };
+    }
+}

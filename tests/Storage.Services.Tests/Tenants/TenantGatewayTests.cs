@@ -1,0 +1,208 @@
+using System.Net;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging.Abstractions;
+using Storage.Dashboard;
+using Storage.Dashboard.Tenants;
+using Storage.S3;
+using Storage.S3.Authentication;
+using Storage.S3.Users;
+using Storage.S3Client;
+using Storage.Tests.Kit.Client;
+using Xunit;
+using NodeAddress = Storage.Cluster.NodeAddress;
+
+namespace Storage.Services.Tests;
+
+/// <summary>What a tenant's pages ask of S3 gateways, which serve a cluster in memory on loopback.</summary>
+public sealed class TenantGatewayTests : IAsyncLifetime
+{
+    private readonly MemoryObjectClient _cluster = new("s3.index", "s3.data");
+    private readonly List<WebApplication> _servers = [];
+    private readonly List<NodeAddress> _addresses = [];
+    private GatewayClient _alice = null!;
+
+    private TenantBucket Files => new(_alice, "files");
+
+    public async Task InitializeAsync()
+    {
+        await StartGatewayAsync(_cluster);
+        TimeProvider time = TimeProvider.System;
+        var user = await new UserStore(_cluster, new S3Options(), time).CreateAsync("alice", "", "", "", default);
+        _alice = new GatewayClient(
+            new GatewayFinder(() => _addresses, token => RelayKey.ReadAsync(_cluster, token), _ => { }, time),
+            new FixedLogin(new LoginKeys(user.Keys[0].AccessKey, user.Keys[0].SecretKey, null, null)),
+            new RelayedClient(IPAddress.Parse("192.0.2.7"), IsSecure: true),
+            "us-east-1",
+            time
+        );
+        await Files.SendAsync(new StoreRequest(HttpMethod.Put, ""), default);
+        await Files.KeepVersionsAsync(default);
+    }
+
+    public Task DisposeAsync() => Task.WhenAll(_servers.Select(server => server.DisposeAsync().AsTask()));
+
+    [Theory]
+    [InlineData("..")]
+    [InlineData("/a/../b//c")]
+    [InlineData("100%41 + <ü>\n?versionId=1")]
+    public async Task AnOddKeyIsListedUndeletedRestoredAndShared(string key)
+    {
+        TenantObject file = await PutAsync(key, "old");
+        await PutAsync(key, "new");
+        await file.DeleteAsync(default);
+        await file.DeleteAsync(default);
+        Assert.Empty((await Files.ListAsync(KeyPaths.FolderOf(key), "", withDeleted: false, default)).Rows);
+        BrowsedEntry row = Assert.Single((await Files.ListAsync(KeyPaths.FolderOf(key), "", true, default)).Rows);
+        Assert.Equal((key, true), (row.Key, row.IsDeleted));
+
+        await file.UndeleteAsync(default);
+        Assert.Equal("new", await FetchAsync(await ShareAsync(file)));
+        var old = new TenantObject(Files, key, (await file.ListVersionsAsync("", default)).Rows[^1].Version);
+        Assert.Equal("old", await FetchAsync(await ShareAsync(old)));
+        await old.RestoreAsync(default);
+        Assert.Equal("old", await FetchAsync(await ShareAsync(file)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task TheNextPageGoesOnAfterAHundredRows(bool withDeleted)
+    {
+        for (int i = 0; i <= 100; i++)
+        {
+            await PutAsync($"+{i:000}", "x");
+        }
+
+        ListPage<BrowsedEntry> first = await Files.ListAsync("", "", withDeleted, default);
+        ListPage<BrowsedEntry> second = await Files.ListAsync("", first.Next, withDeleted, default);
+        Assert.Equal((100, "+100", ""), (first.Rows.Count, Assert.Single(second.Rows).Key, second.Next));
+    }
+
+    [Theory]
+    [InlineData("192.0.2.7", true, true)]
+    [InlineData("192.0.2.8", true, false)]
+    [InlineData("192.0.2.7", false, false)]
+    public async Task PoliciesSeeTheBrowserAndNotTheMonitor(string address, bool isSecure, bool isAllowed)
+    {
+        byte[] policy = """
+            {"Version": "2012-10-17", "Statement": [
+              {"Effect": "Deny", "Principal": "*", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::files",
+               "Condition": {"NotIpAddress": {"aws:SourceIp": ["192.0.2.7/32", "127.0.0.1/32"]}}},
+              {"Effect": "Deny", "Principal": "*", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::files",
+               "Condition": {"Bool": {"aws:SecureTransport": "false"}}}]}
+            """u8.ToArray();
+        await Files.SendAsync(new(HttpMethod.Put, "") { Query = [("policy", "")], Body = policy }, default);
+        _alice = _alice with { Browser = new RelayedClient(IPAddress.Parse(address), isSecure) };
+        Assert.Equal(isAllowed, await GatewayClient.IfAllowedAsync(Files.ListAsync("", "", false, default)) != null);
+    }
+
+    [Fact]
+    public async Task TheBrowsersAddressCountsForOneRequestAndCannotBeChanged()
+    {
+        RelayKey key = await RelayKey.ReadAsync(_cluster, default);
+        string header = key.Vouch(_alice.Browser, "one");
+        Assert.Equal(_alice.Browser, key.Check(header, "one"));
+        Assert.Null(key.Check(header, "another"));
+        Assert.Null(key.Check(header.Replace("192.0.2.7", "192.0.2.8", StringComparison.Ordinal), "one"));
+    }
+
+    [Fact]
+    public async Task OnlyAGatewayOfThisClusterTakesOverWhateverItsCertificateIs()
+    {
+        await StartGatewayAsync(new MemoryObjectClient("s3.index", "s3.data"));
+        await _servers[0].StopAsync();
+        var failure = await Assert.ThrowsAsync<StoreException>(() => Files.ReadVersioningAsync(default));
+        Assert.Equal(503, TenantRefusal.Of(failure)!.Status);
+
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        var request = new CertificateRequest("CN=s3.test", key, HashAlgorithmName.SHA256);
+        using X509Certificate2 own = request.CreateSelfSigned(DateTimeOffset.UtcNow, DateTimeOffset.UtcNow.AddDays(1));
+        string pem = Path.GetTempFileName();
+        try
+        {
+            await File.WriteAllLinesAsync(pem, [own.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem()]);
+            await StartGatewayAsync(_cluster, pem);
+            Assert.Equal("Enabled", await Files.ReadVersioningAsync(default));
+        }
+        finally
+        {
+            File.Delete(pem);
+        }
+    }
+
+    [Fact]
+    public async Task ALinkEndsWithTheTemporaryKeysThatSignedIt()
+    {
+        Assert.False((await ShareAsync(await PutAsync("k", "text"))).IsShortened);
+        LoginKeys keys = await new TenantAccount(_alice).GetTemporaryKeysAsync(default);
+        _alice = _alice with { Login = new FixedLogin(keys) };
+        TenantLink link = await ShareAsync(new TenantObject(Files, "k"));
+        Assert.Equal((keys.Expires!.Value, true, "text"), (link.Expires, link.IsShortened, await FetchAsync(link)));
+        Assert.Null(await GatewayClient.IfAllowedAsync(new TenantAccount(_alice).CreateKeyAsync(default)));
+    }
+
+    [Fact]
+    public async Task KeysAreCreatedListedAndRemoved()
+    {
+        var account = new TenantAccount(_alice);
+        string made = (await account.CreateKeyAsync(default)).AccessKey;
+        Assert.Contains((await account.ListKeysAsync("", default)).Rows, key => key.Id == made);
+        await account.RemoveKeyAsync(made, default);
+        Assert.NotEqual(made, Assert.Single((await account.ListKeysAsync("", default)).Rows).Id);
+    }
+
+    [Theory]
+    [InlineData("", 206, "234")]
+    [InlineData("\"replaced\"", 200, "0123456")]
+    public async Task ADownloadResumesAndNeverHasTheStoredType(string ifRange, int status, string expected)
+    {
+        using var body = new MemoryStream();
+        var call = new DefaultHttpContext { Response = { Body = body } };
+        call.Request.Headers.Range = "bytes=2-4";
+        call.Request.Headers.IfRange = ifRange;
+        await BrowserDownload.SendAsync(call, await PutAsync("k.js", "0123456"), isPreview: true);
+        Assert.Equal((status, expected), (call.Response.StatusCode, Encoding.UTF8.GetString(body.ToArray())));
+        Assert.Equal("application/octet-stream", call.Response.ContentType);
+    }
+
+    private static async Task<string> FetchAsync(TenantLink link)
+    {
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        return await http.GetStringAsync(link.Address);
+    }
+
+    private Task<TenantLink> ShareAsync(TenantObject file) =>
+        TenantLink.MakeAsync(file, new Uri($"http://{_addresses[0]}"), 604_800, default);
+
+    private async Task<TenantObject> PutAsync(string key, string text)
+    {
+        using var body = new MemoryStream(Encoding.UTF8.GetBytes(text));
+        var call = new DefaultHttpContext { Request = { Body = body, ContentLength = body.Length } };
+        call.Request.QueryString = new QueryString("?replace=1&type=text/javascript");
+        var file = new TenantObject(Files, key);
+        await new BrowserUpload(call, file).PutAsync();
+        return file;
+    }
+
+    private async Task StartGatewayAsync(MemoryObjectClient cluster, string? certificate = null)
+    {
+        var options = new S3Options { Listen = new("127.0.0.1", 0), Certificate = certificate };
+        var gateway = new S3Gateway(cluster, options, TimeProvider.System, NullLogger.Instance);
+        _servers.Add(S3Server.Build(gateway, options, _ => { }));
+        await _servers[^1].StartAsync();
+        _addresses.Add(new NodeAddress("127.0.0.1", new Uri(_servers[^1].Urls.First()).Port));
+    }
+
+    private sealed class FixedLogin(LoginKeys keys) : IAccountLogin
+    {
+        public string Account => "alice";
+
+        public bool IsTemporary => keys.SessionToken is not null;
+
+        public ValueTask<LoginKeys> GetKeysAsync(CancellationToken cancellation) => new(keys);
+    }
+}
