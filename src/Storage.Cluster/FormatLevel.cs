@@ -143,6 +143,9 @@ public static class FormatLevel
     /// <summary>Monitors keep receivers among records that older ones could not read.</summary>
     public const byte Notifications = SickDisks;
 
+    /// <summary>People may log in through providers; older gateways would not end their temporary keys.</summary>
+    public const byte Logins = SickDisks;
+
     /// <summary>Monitors keep an audit log, which older ones could not read.</summary>
     public const byte Audit = SickDisks;
 

@@ -139,6 +139,16 @@ public sealed class MonitorDaemon : IDisposable
     /// <summary>Carries out <c>NotifyTest</c>; null where nothing sends messages.</summary>
     public Notifications.ITestSender? TestSender { get; set; }
 
+    /// <summary>Which login providers this process cannot use, for health. Set on any thread.</summary>
+    public Logins.ProviderHealth LoginProviders
+    {
+        get => _parts.Status.LoginProviders;
+        set => _parts.Status.LoginProviders = value;
+    }
+
+    /// <summary>Carries out <c>LoginProviderTest</c>; null where nobody logs in.</summary>
+    public Func<LoginProviderTestRequest, CancellationToken, Task<(bool Works, string Text)>>? LoginTest { get; set; }
+
     /// <summary>See <see cref="AdminTls.Refused"/>; told of a certificate that has ended.</summary>
     public Action<string, string, string>? LoginRefused { get; set; }
 

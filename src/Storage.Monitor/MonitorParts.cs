@@ -85,6 +85,7 @@ internal sealed class MonitorParts
         MapLeader leader = context.Leader;
         Health.AddTo(verbs);
         new NotifyVerbs(leader, context.State, () => Status.Deliveries).AddTo(verbs);
+        new Logins.LoginVerbs(leader, context.State, () => Status.LoginProviders).AddTo(verbs);
         new AuditVerbs(leader, context.State, audit).AddTo(verbs);
         new AdminQueries(context.State, leader, Health, Status.View, () => context.Loop.Now).AddTo(verbs);
         MapVerbs.AddTo(verbs, leader, () => context.Loop.Now, Status.View, random);

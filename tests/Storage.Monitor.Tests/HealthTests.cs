@@ -41,6 +41,7 @@ public sealed class HealthTests
             { "POOL_FAILURE_DOMAIN", "pool 'cold' (2+1) has too many shards on one host" },
             { "HOST_LOSS_NO_ROOM", "would be 96 % full" },
             { "NOTIFY_FAILING", "receiver ops: it answers 404" },
+            { "LOGIN_PROVIDER_FAILING", "provider corp: it does not answer" },
             { "JOB_FAILED", "job 1-a: no room" },
             { "PROTECTION_LAPSED", "volume vm1: it gets no backups" },
             { "SCHEDULE_MISSED", "schedule nightly was due" },
@@ -342,6 +343,12 @@ public sealed class HealthTests
                 _quorum = _quorum with
                 {
                     Deliveries = new(Notifications.DeliveryHealth.None.Problems.Add("ops", ("it answers 404", 4))),
+                };
+                break;
+            case "LOGIN_PROVIDER_FAILING":
+                _quorum = _quorum with
+                {
+                    LoginProviders = new(Logins.ProviderHealth.None.Problems.Add("corp", "it does not answer")),
                 };
                 break;
             case "JOB_FAILED":

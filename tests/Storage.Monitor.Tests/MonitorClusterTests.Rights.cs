@@ -13,7 +13,7 @@ public sealed partial class MonitorClusterTests
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
         + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat AuthorityStatus ClusterFigures "
-        + "PoolTrashList NotifyList";
+        + "PoolTrashList NotifyList LoginList";
     private const string Volumes =
         "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
     private const string Data = $"{Volumes} VolumeRelease NamespaceRetire";
@@ -28,7 +28,8 @@ public sealed partial class MonitorClusterTests
         "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
         + "TokenCreate TokenRemove AuthPassword LogNote AuthorityBegin AuthoritySwitch AuthorityFinish "
         + "AuthorityCancel AuditList NotifyAdd NotifyRemove NotifyTest DiskKeyCreate DiskKeyGet DiskKeyConfirm "
-        + "NodeDrain NodesReaddress";
+        + "NodeDrain NodesReaddress "
+        + "LoginProviderAdd LoginProviderRemove LoginProviderTest LoginMap LoginUnmap LoginAdmit";
 
     // A method that is added to admin.proto fails this until it stands in one of the lists.
     [Theory]

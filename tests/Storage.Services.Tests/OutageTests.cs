@@ -212,7 +212,9 @@ public sealed class OutageTests
         const string AreAboutWhatHasStopped = "OsdLost PgMarkUnfoundLost GatewayRemove PoolTrashPurge NodesReaddress";
         const string RefuseToCutOff =
             "MonRemove FinishUpgrade NetworkSet AuthoritySwitch AuthorityFinish MaintenanceEnter NodeDrain";
-        string[] others = $"{Read} {AddOrTidy} {AreAboutWhatHasStopped} {RefuseToCutOff}".Split(' ');
+        const string AreAboutPeople =
+            "LoginList LoginProviderAdd LoginProviderRemove LoginProviderTest LoginMap LoginUnmap LoginAdmit";
+        string[] others = $"{Read} {AddOrTidy} {AreAboutWhatHasStopped} {RefuseToCutOff} {AreAboutPeople}".Split(' ');
         var methods = Rpc.Admin.Monitor.Descriptor.Methods;
         Assert.Equal(methods.Select(one => one.Name).Order(), others.Concat(OutageCheck.Judged).Order());
 

@@ -124,6 +124,17 @@ public static class HealthCodes
             "The details say why. Repair the receiver, or change it with `storage notify add NAME --replace`."
         );
 
+    public static HealthCode LoginProviderFailing { get; } =
+        Warning(
+            "LOGIN_PROVIDER_FAILING",
+            Monitors,
+            """
+            The leading monitor could not use a [login provider](../operate/logins.md) twice in a row. Its people cannot
+            log in, and their logins and temporary keys run out. Local users can still log in.
+            """,
+            "The details say why. Repair the provider or its settings, and check with `storage login test NAME`."
+        );
+
     public static HealthCode OsdDown { get; } =
         Warning(
             "OSD_DOWN",

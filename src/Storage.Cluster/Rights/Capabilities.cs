@@ -4,7 +4,8 @@ namespace Storage.Cluster;
 /// <param name="items">The capabilities.</param>
 public sealed class Capabilities(IReadOnlyList<Capability> items)
 {
-    private const int Most = 64;
+    /// <summary>The most capabilities of one identity.</summary>
+    public const int Most = 64;
 
     /// <summary>Allows everything.</summary>
     public static Capabilities Everything { get; } = new([new Capability(CapabilityKind.Monitor)]);

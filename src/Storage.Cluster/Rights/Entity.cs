@@ -48,6 +48,11 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
         && char.IsAsciiLetterOrDigit(name[0])
         && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.');
 
+    /// <summary>Whether a name is that of a login provider's person. <see cref="IsName"/> refuses those.</summary>
+    /// <param name="name">An entity's name.</param>
+    /// <returns>True if it is.</returns>
+    public static bool IsOfProvider(string name) => name.Contains('@');
+
     /// <summary>What stands in the map in place of a public key or a token's secret.</summary>
     /// <param name="bytes">The secret, or the key as SubjectPublicKeyInfo.</param>
     /// <returns>SHA-256, hexadecimal.</returns>

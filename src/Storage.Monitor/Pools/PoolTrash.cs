@@ -89,7 +89,7 @@ internal static class PoolTrash
         PoolInfo restored = pool with { Trash = null, Name = name };
         draft.Set(restored);
         TierNames.RenameHiddenPools(draft, restored);
-        draft.Security = draft.Security.WithPoolRenamed(TrashMark.AliasOf(pool.Id), name);
+        NameRetirement.MoveRights(draft, TrashMark.AliasOf(pool.Id), name);
     }
 
     /// <summary>Takes a pool out of the map, whereupon OSDs delete its data.</summary>
@@ -143,7 +143,7 @@ internal static class PoolTrash
     // Capabilities name pools, and the next pool of this name must inherit none of them.
     private static void TakeRightsAlong(MapDraft draft, PoolInfo pool)
     {
-        draft.Security = draft.Security.WithPoolRenamed(pool.Name, TrashMark.AliasOf(pool.Id));
+        NameRetirement.MoveRights(draft, pool.Name, TrashMark.AliasOf(pool.Id));
         NameRetirement.OfRemovedPool(draft, pool);
     }
 

@@ -76,4 +76,7 @@ public sealed record QuorumView(
 
     /// <summary>See <see cref="MonitorDaemon.Deliveries"/>.</summary>
     public Notifications.DeliveryHealth Deliveries { get; init; } = Notifications.DeliveryHealth.None;
+
+    /// <summary>See <see cref="MonitorDaemon.LoginProviders"/>.</summary>
+    public Logins.ProviderHealth LoginProviders { get; init; } = Logins.ProviderHealth.None;
 }

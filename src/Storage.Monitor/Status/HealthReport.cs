@@ -71,6 +71,7 @@ public static class HealthReport
         quorum.UncountedBuckets.Judge(findings);
         quorum.Jobs.Judge(findings);
         quorum.Deliveries.Judge(findings);
+        quorum.LoginProviders.Judge(findings);
         Sites.SiteHealth.Judge(findings, map);
         JudgeFlags(findings, map);
         Maintenance.MaintenanceHealth.Judge(findings, map, quorum.UnixMilliseconds);

@@ -35,6 +35,9 @@ internal sealed class QuorumStatus(
     /// <summary>See <see cref="MonitorDaemon.Deliveries"/>.</summary>
     public Notifications.DeliveryHealth Deliveries { get; set; } = Notifications.DeliveryHealth.None;
 
+    /// <summary>See <see cref="MonitorDaemon.LoginProviders"/>.</summary>
+    public Logins.ProviderHealth LoginProviders { get; set; } = Logins.ProviderHealth.None;
+
     /// <summary>Returns what health checks and the guards of changes need to know beside the map.</summary>
     public QuorumView View()
     {
@@ -66,6 +69,7 @@ internal sealed class QuorumStatus(
             Jobs = Jobs,
             Contents = Contents,
             Deliveries = Deliveries,
+            LoginProviders = LoginProviders,
             Findings = findings,
             Skews = clocks
                 .ByMonitor.Where(entry => roster.Monitors.Any(monitor => monitor.Id == entry.Key))

@@ -65,6 +65,7 @@ public sealed partial class DependencyTableTests
         ["RemoveS3User"] = RemoveS3User,
         ["RemoveS3Key"] = RemoveS3Key,
         ["AuthRemove"] = RemoveIdentity,
+        ["LoginProviderRemove"] = RemoveIdentity,
         ["PoolTrashPurge"] = null, // its dependents were dealt with when the pool was removed
         ["RemoveGroupVolumes"] = null,
         ["RemoveBackups"] = null,

@@ -65,6 +65,7 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
         {
             "NodeProbe" => await PortProbe.AnswerAsync(request.Body, reply, cancellation),
             "NotifyTest" => await TestAsync(NotifyNameRequest.Parser.ParseFrom(request.Body.Span).Name, cancellation),
+            "LoginProviderTest" => await TestProviderAsync(request.Body, cancellation),
             "AuthorityGet" => GiveKeys(AuthorityGetRequest.Parser.ParseFrom(request.Body.Span)),
             _ when authority is null => reply,
             _ => Sign(authority, CertificateReply.Parser.ParseFrom(reply.Span)),
@@ -82,6 +83,18 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
             {
                 Message = $"the receiver {receiver} has taken a test from mon.{daemon.Name}",
             }.ToByteArray();
+
+    private async Task<byte[]> TestProviderAsync(ReadOnlyMemory<byte> body, CancellationToken cancellation)
+    {
+        LoginProviderTestRequest request = LoginProviderTestRequest.Parser.ParseFrom(body.Span);
+        (bool works, string text) = daemon.LoginTest is { } test
+            ? await test(request, cancellation)
+            : (false, "this monitor takes no logins");
+        string message = $"mon.{daemon.Name} has tried {request.Name}: {text}";
+        return works
+            ? new ChangeReply { Message = message }.ToByteArray()
+            : throw new RefusedException(RefusalReason.NotAllowedNow, message);
+    }
 
     // Answers are kept under a request's name: nobody gets another caller's, or has another method's signed.
     private static AdminRequest OwnedBy(Principal who, AdminRequest request) =>

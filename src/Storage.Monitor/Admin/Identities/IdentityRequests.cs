@@ -143,7 +143,7 @@ internal static class IdentityRequests
         );
 
     public static Entity Find(ClusterSecurity security, string name) =>
-        security.Entities.GetValueOrDefault(CheckName(name))
+        security.Entities.GetValueOrDefault(Entity.IsOfProvider(name) && name.Length <= 64 ? name : CheckName(name))
         ?? throw new RefusedException(RefusalReason.NotFound, $"there is no identity '{name}'; see 'storage auth ls'");
 
     public static IdentityInfo Describe(Entity entity) =>

@@ -150,6 +150,11 @@ internal sealed class IdentityVerbs(MapLeader leader)
     {
         Entity entity = WithLifetime(Find(draft.Security, request.Name), request.LifetimeSeconds);
         Capabilities rights = request.Allow.Count == 0 ? entity.Rights : RightsOf(entity.Name, request.Allow);
+        if (Entity.IsOfProvider(entity.Name))
+        {
+            throw Invalid($"{entity.Name} has the rights of its groups; 'storage login map' changes those");
+        }
+
         if (entity.Rights.IsDaemon && request.Allow.Count > 0)
         {
             throw Invalid($"{entity.Name} is a daemon of {entity.Node}, and its rights cannot be changed");
@@ -174,6 +179,11 @@ internal sealed class IdentityVerbs(MapLeader leader)
                 $"{entity.Name} runs {up.Id}, which would be cut off: remove its OSDs first, or confirm "
                     + "(--yes-i-really-mean-it)"
             );
+        }
+
+        if (Entity.IsOfProvider(entity.Name))
+        {
+            Logins.LoginRecords.Forget(draft, entity.Keys[0]);
         }
 
         return (draft.Security.Without(entity.Name), $"identity {entity.Name} withdrawn{HintAtHost(draft, entity)}");

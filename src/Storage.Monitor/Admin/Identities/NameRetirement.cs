@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Monitor.Core;
+using Storage.Monitor.Logins;
 
 namespace Storage.Monitor.Admin;
 
@@ -20,7 +21,7 @@ internal static class NameRetirement
     /// <summary>Lets capabilities and S3's storage classes follow a pool to its new name.</summary>
     public static void OfRenamedPool(MapDraft draft, PoolInfo pool, string newName)
     {
-        draft.Security = draft.Security.WithPoolRenamed(pool.Name, newName);
+        MoveRights(draft, pool.Name, newName);
         Note(draft, RetiredNames.KeyOf(pool.Name, null), pool.Id);
         foreach (string key in s_classSettings)
         {
@@ -36,10 +37,18 @@ internal static class NameRetirement
                 : pair;
     }
 
+    /// <summary>Lets the capabilities of identities and of mapped groups name a pool by another name.</summary>
+    public static void MoveRights(MapDraft draft, string from, string to)
+    {
+        draft.Security = draft.Security.WithPoolRenamed(from, to);
+        LoginRecords.Redirect(draft, item => item.Pool == from, to);
+    }
+
     /// <summary>Takes a namespace that is removed out of all capabilities.</summary>
     public static void OfNamespace(MapDraft draft, PoolInfo pool, string name)
     {
         draft.Security = draft.Security.WithoutNamespace(pool.Name, name);
+        LoginRecords.Redirect(draft, item => item.Pool == pool.Name && item.Namespace == name, TrashMark.AliasOf(0));
         Note(draft, RetiredNames.KeyOf(pool.Name, name), 0);
     }
 

@@ -1,0 +1,74 @@
+using System.Text;
+using Storage.Cluster;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Logins;
+
+/// <summary>Says who a provider's person is in the cluster, and what the mappings give that person.</summary>
+public static class LoginRules
+{
+    /// <summary>The default of <see cref="LoginProvider.OutWithinSeconds"/>.</summary>
+    public const uint DefaultOutWithinSeconds = 300;
+
+    /// <summary>The most characters of a person's subject or name.</summary>
+    public const int LongestName = 256;
+
+    /// <summary>Null if there is no provider of the name.</summary>
+    public static LoginProvider? FindProvider(this LoginSettings settings, string name) =>
+        settings.Providers.FirstOrDefault(provider => provider.Name == name);
+
+    /// <summary>Null if the person's provider was removed, even if another one has its name now.</summary>
+    public static LoginProvider? ProviderOf(this LoginSettings settings, LoginPerson person) =>
+        settings.FindProvider(person.Provider) is { } found && found.AddedUnixMs == person.ProviderAddedUnixMs
+            ? found
+            : null;
+
+    /// <summary>The mappings of a person's groups.</summary>
+    public static IEnumerable<LoginMapping> MappingsOf(this LoginSettings settings, LoginPerson person)
+    {
+        if (settings.ProviderOf(person) is not { } provider)
+        {
+            return [];
+        }
+
+        var groups = new HashSet<string>(person.Groups, GroupComparerOf(provider));
+        return settings.Mappings.Where(mapping => mapping.Provider == provider.Name && groups.Contains(mapping.Group));
+    }
+
+    /// <summary>A person's capabilities, as many as an identity can have; null for none.</summary>
+    public static Capabilities? RightsOf(this LoginSettings settings, LoginPerson person)
+    {
+        Capability[] items =
+        [
+            .. settings
+                .MappingsOf(person)
+                .SelectMany(mapping => mapping.Allow)
+                .Distinct()
+                .Order(StringComparer.Ordinal)
+                .Take(Capabilities.Most)
+                .Select(Capability.Parse),
+        ];
+        return items.Length > 0 ? new Capabilities(items) : null;
+    }
+
+    /// <summary>A person's identity, as in <c>user.anna@corp.3fa94c01be72</c>. No local name may have an '@', and no
+    /// password or certificate has this fingerprint. The digits come from the provider and the subject, so they tell
+    /// people of one name apart.</summary>
+    public static Principal PrincipalOf(LoginPerson person)
+    {
+        string key = Entity.FingerprintOf(
+            Encoding.UTF8.GetBytes($"person {person.Provider} {person.ProviderAddedUnixMs} {person.Subject}")
+        );
+        string name = string.Concat(
+            person.Name.Split('@')[0].Take(24).Select(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' ? c : '_')
+        );
+        return new Principal($"{Entity.UserPrefix}{name}@{person.Provider}.{key[..12]}", key);
+    }
+
+    /// <summary>What a mapping gives, in words.</summary>
+    public static string GrantsOf(LoginMapping mapping) =>
+        string.Join(", ", mapping.Allow.Concat(mapping.Accounts.Select(account => $"S3 account {account.Name}")));
+
+    internal static StringComparer GroupComparerOf(LoginProvider provider) =>
+        provider.Ldap is null ? StringComparer.Ordinal : StringComparer.OrdinalIgnoreCase;
+}

@@ -1,0 +1,202 @@
+using Google.Protobuf;
+using Storage.Cluster;
+using Storage.Monitor.Admin;
+using Storage.Monitor.Core;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Logins;
+
+/// <summary>The admin methods for login providers, the mappings of their groups, and their people.</summary>
+internal sealed class LoginVerbs(MapLeader leader, MapState state, Func<ProviderHealth> health)
+{
+    private const int MostProviders = 10;
+    private const int MostMappings = 1000;
+    private const int MostPeople = 5000;
+    private const int MostSettingsBytes = 1 << 20;
+
+    /// <summary>Adds the methods.</summary>
+    public void AddTo(AdminVerbs verbs)
+    {
+        AddEdit<LoginProviderAddRequest>(verbs, "LoginProviderAdd", AddProvider);
+        AddEdit<LoginProviderRemoveRequest>(verbs, "LoginProviderRemove", (all, request, _) => Remove(all, request));
+        AddEdit<LoginMapping>(verbs, "LoginMap", (all, request, _) => Map(all, request));
+        AddEdit<LoginUnmapRequest>(verbs, "LoginUnmap", (all, request, _) => Unmap(all, request));
+        verbs.Change<LoginPerson>("LoginAdmit", (person, reply) =>
+            leader.Change((draft, _) => Admit(draft, person), reply)
+        );
+        verbs.Query<LoginListRequest>("LoginList", _ => List());
+
+        // The monitor that was called tries the provider, once the leader has agreed.
+        verbs.Query<LoginProviderTestRequest>("LoginProviderTest", request => new ChangeReply
+        {
+            Message = Find(LoginRecords.Read(state.Records), request.Name).Name,
+        });
+    }
+
+    private static LoginProvider Find(LoginSettings settings, string name) =>
+        settings.FindProvider(name)
+        ?? throw new RefusedException(RefusalReason.NotFound, "there is no such provider; see 'storage login ls'");
+
+    private static LoginMapping? FindMapping(LoginSettings settings, LoginProvider provider, string group) =>
+        settings.Mappings.FirstOrDefault(one =>
+            one.Provider == provider.Name && LoginRules.GroupComparerOf(provider).Equals(one.Group, group)
+        );
+
+    private static string AddProvider(LoginSettings settings, LoginProviderAddRequest request, long now)
+    {
+        LoginProvider provider = request.Provider?.Clone() ?? new LoginProvider();
+        LoginChecks.Check(provider);
+        LoginProvider? old = settings.FindProvider(provider.Name);
+        provider.AddedUnixMs = old?.AddedUnixMs ?? now;
+        if (old is null)
+        {
+            settings.Providers.Add(provider);
+            return $"login provider {provider.Name} added";
+        }
+
+        if (!request.Replace && !provider.Equals(old))
+        {
+            throw new RefusedException(
+                RefusalReason.AlreadyExists,
+                $"there is a provider '{old.Name}'; --replace changes it"
+            );
+        }
+
+        // A subject is unique only at its issuer. Those of LDAP are UUIDs, so a directory may move.
+        if (old.ProtocolCase != provider.ProtocolCase || (old.Oidc is not null && old.Url != provider.Url))
+        {
+            throw IdentityRequests.Invalid($"another issuer has other people: run 'storage login rm {old.Name}' first");
+        }
+
+        settings.Providers[settings.Providers.IndexOf(old)] = provider;
+        return $"login provider {provider.Name} changed";
+    }
+
+    private static string Remove(LoginSettings settings, LoginProviderRemoveRequest request)
+    {
+        settings.Providers.Remove(Find(settings, request.Name));
+        foreach (LoginMapping mapping in settings.Mappings.Where(one => one.Provider == request.Name).ToArray())
+        {
+            settings.Mappings.Remove(mapping);
+        }
+
+        return $"login provider {request.Name} removed, with its mappings and its people's identities";
+    }
+
+    private static string Map(LoginSettings settings, LoginMapping request)
+    {
+        LoginProvider provider = Find(settings, request.Provider);
+        LoginMapping mapping = LoginChecks.Normalize(request, provider);
+        if (FindMapping(settings, provider, mapping.Group) is { } old)
+        {
+            settings.Mappings[settings.Mappings.IndexOf(old)] = mapping;
+        }
+        else
+        {
+            settings.Mappings.Add(mapping);
+        }
+
+        return $"group {mapping.Group} of {provider.Name} has: {LoginRules.GrantsOf(mapping)}";
+    }
+
+    private static string Unmap(LoginSettings settings, LoginUnmapRequest request)
+    {
+        LoginMapping mapping = FindMapping(settings, Find(settings, request.Provider), request.Group)
+            ?? throw new RefusedException(RefusalReason.NotFound, "that group is not mapped; see 'storage login ls'");
+        settings.Mappings.Remove(mapping);
+        return $"group {mapping.Group} of {mapping.Provider} is no longer mapped";
+    }
+
+    private static Verdict Admit(MapDraft draft, LoginPerson told)
+    {
+        LoginChecks.Check(told);
+        MonitorRecords records = draft.Private.Records;
+        LoginSettings settings = LoginRecords.Read(records);
+        if (LoginRecords.IsCurrent(records, settings, told))
+        {
+            return Verdict.NoChange;
+        }
+
+        LoginPerson? known = LoginRecords.Find(records, told);
+        var person = new LoginPerson(told) { Name = (known ?? told).Name };
+        string name = LoginRules.PrincipalOf(person).Name;
+        if (known is null && draft.Security.Entities.ContainsKey(name))
+        {
+            throw new RefusedException(RefusalReason.AlreadyExists, $"another person has the identity {name}");
+        }
+
+        if (known is null && LoginRecords.CountPeople(records) >= MostPeople)
+        {
+            throw new RefusedException(
+                RefusalReason.LimitReached,
+                $"at most {MostPeople} people have identities; remove those who have left with 'storage auth rm'"
+            );
+        }
+
+        LoginRecords.Admit(draft, settings, person);
+        string outcome = settings.RightsOf(person) is { } rights ? $"has: {rights}" : "withdrawn";
+        draft.Log(EventLevel.Info, draft.Author, $"identity {name} {outcome}");
+        return Verdict.Drafted;
+    }
+
+    private static Verdict Store(MapDraft draft, LoginSettings settings, string line)
+    {
+        if (draft.Base.Level < FormatLevel.Logins)
+        {
+            throw new RefusedException(
+                RefusalReason.NotAllowedNow,
+                "login providers need a finished upgrade; 'storage upgrade status' says what is next"
+            );
+        }
+
+        if (
+            settings.Providers.Count > MostProviders
+            || settings.Mappings.Count > MostMappings
+            || settings.CalculateSize() > MostSettingsBytes
+        )
+        {
+            throw new RefusedException(
+                RefusalReason.LimitReached,
+                $"a cluster has at most {MostProviders} providers and {MostMappings} mappings, in 1 MiB"
+            );
+        }
+
+        if (settings.Equals(LoginRecords.Read(draft.Private.Records)))
+        {
+            return Verdict.NoChange;
+        }
+
+        LoginRecords.Write(draft, settings);
+        draft.Log(EventLevel.Info, draft.Author, line);
+        return Verdict.Drafted;
+    }
+
+    // An edit gets a copy of the settings and the time, and returns a line for the cluster's log.
+    private void AddEdit<TRequest>(AdminVerbs verbs, string method, Func<LoginSettings, TRequest, long, string> edit)
+        where TRequest : IMessage<TRequest>, new() =>
+        verbs.Change<TRequest>(method, (request, reply) =>
+            leader.Change(
+                (draft, _) =>
+                {
+                    LoginSettings settings = LoginRecords.Read(draft.Private.Records);
+                    return Store(draft, settings, edit(settings, request, draft.UnixMilliseconds));
+                },
+                reply
+            )
+        );
+
+    private LoginSettings List()
+    {
+        LoginSettings settings = LoginRecords.Read(state.Records);
+        foreach (LoginProvider provider in settings.Providers)
+        {
+            provider.Secret = "";
+            if (health().Problems.TryGetValue(provider.Name, out string? problem))
+            {
+                settings.Problems[provider.Name] = problem;
+            }
+        }
+
+        return settings;
+    }
+}

@@ -1,0 +1,119 @@
+using Google.Protobuf;
+using Storage.Cluster;
+using Storage.Monitor.Logins;
+using Storage.Rpc.Admin;
+using Xunit;
+
+namespace Storage.Monitor.Tests;
+
+public sealed class LoginVerbTests
+{
+    private readonly CoreHarness _core = new(osds: 3);
+
+    public LoginVerbTests()
+    {
+        Do("LoginProviderAdd", Adding("sso"));
+        Do("LoginMap", Mapping("sso", "cluster r"));
+    }
+
+    [Fact]
+    public void NeitherListsNorTheAuditLogHaveTheSecret()
+    {
+        string shown = $"{_core.Admin("LoginList", new LoginListRequest()).Reply}";
+        Assert.Contains("staff", shown, StringComparison.Ordinal);
+        Assert.DoesNotContain("hush", $"{shown}{AuditText.Describe("", "", Adding("sso"))}", StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void APersonsRightsFollowTheMappings()
+    {
+        Principal anna = Admit("sso", "1", "anna");
+        Assert.Equal("cluster r", RightsOf(anna));
+        Do("LoginMap", Mapping("sso", "admin"));
+        Assert.Equal("admin", RightsOf(anna));
+        Do("LoginUnmap", new LoginUnmapRequest { Provider = "sso", Group = "staff" });
+        Assert.Null(RightsOf(anna));
+        Assert.Equal(0, LoginRecords.CountPeople(_core.State.Records));
+    }
+
+    [Fact]
+    public void APersonIsNobodyElseAndStaysTheSameUnderANewName()
+    {
+        Do("LoginProviderAdd", Adding("other"));
+        Do("LoginMap", Mapping("other", "admin"));
+        Principal first = Admit("sso", "1", "admin");
+        Assert.Distinct(new[] { first.Name, Admit("sso", "2", "admin").Name, Admit("other", "1", "admin").Name });
+        Assert.Equal(first, Admit("sso", "1", "renamed"));
+        Refused("AuthPassword", new AuthPasswordRequest { Name = first.Name[5..], Fingerprint = new string('a', 64) });
+        Refused("AuthCaps", new AuthCapsRequest { Name = first.Name, Allow = { "admin" } });
+
+        Do("AuthRemove", new AuthNameRequest { Name = first.Name });
+        Do("LoginProviderRemove", new LoginProviderRemoveRequest { Name = "other" });
+        Assert.Null(RightsOf(first));
+        Assert.Single(_core.Map.Security.Entities);
+    }
+
+    [Fact]
+    public void AMappingFollowsItsPoolAndEndsWithItsNamespace()
+    {
+        Do("PoolCreate", new PoolCreateRequest { Name = "vms", Application = "block", Confirmed = true });
+        Do("LoginMap", Mapping("sso", "volumes rw pool=vms namespace=acme"));
+        Do("PoolSet", new PoolSetRequest { Name = "vms", Key = "name", Value = "fast" });
+        Assert.Equal("volumes rw pool=fast namespace=acme", RightsOf(Admit("sso", "1", "anna")));
+        var pool = _core.Map.FindPool("fast")!;
+        Do("NamespaceRetire", new NamespaceRetireRequest { PoolId = pool.Id, Namespace = "acme" });
+        Assert.False(Admit("sso", "2", "ben").RightsIn(_core.Map)!.Reaches(pool));
+    }
+
+    [Fact]
+    public void UnsafeSettingsAreRefused()
+    {
+        Refused("LoginProviderAdd", Adding("plain", "http://id.invalid"));
+        Refused("LoginProviderAdd", Adding("sso", "https://another.invalid"));
+        Refused("LoginMap", Mapping("sso", "monitor"));
+        var older = new CoreHarness(level: FormatLevel.Logins - 1);
+        Assert.Equal(RefusalReason.NotAllowedNow, older.Admin("LoginProviderAdd", Adding("sso")).Refusal.Reason);
+    }
+
+    private static LoginProviderAddRequest Adding(string name, string url = "https://id.invalid") =>
+        new()
+        {
+            Replace = true,
+            Provider = new()
+            {
+                Name = name,
+                Url = url,
+                Secret = "hush",
+                OutWithinSeconds = 300,
+                Oidc = new() { ClientId = "storage" },
+            },
+        };
+
+    private static LoginMapping Mapping(string provider, string allow) =>
+        new() { Provider = provider, Group = "staff", Allow = { allow } };
+
+    private Principal Admit(string provider, string subject, string name)
+    {
+        var person = new LoginPerson
+        {
+            Provider = provider,
+            ProviderAddedUnixMs = LoginRecords.Read(_core.State.Records).FindProvider(provider)!.AddedUnixMs,
+            Subject = subject,
+            Name = name,
+            Groups = { "staff" },
+        };
+        Do("LoginAdmit", person);
+        return LoginRules.PrincipalOf(LoginRecords.Find(_core.State.Records, person)!);
+    }
+
+    private string? RightsOf(Principal who) => who.RightsIn(_core.Map)?.ToString();
+
+    private void Do(string method, IMessage request)
+    {
+        Refusal refusal = _core.Admin(method, request).Refusal;
+        Assert.True(refusal.IsNone, refusal.Message);
+    }
+
+    private void Refused(string method, IMessage request) =>
+        Assert.Equal(RefusalReason.InvalidRequest, _core.Admin(method, request).Refusal.Reason);
+}
