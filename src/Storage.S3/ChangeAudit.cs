@@ -66,11 +66,10 @@ internal static partial class ChangeAudit
             return null;
         }
 
-        string user = caller.Identity is { } identity ? "/" + identity.Arn.Split(':', 6)[^1] : "";
         bool isCut =
             outcome.Error.Length == 0 && context.RequestAborted.IsCancellationRequested && !context.Response.HasStarted;
         return new(
-            caller.IsAnonymous ? "s3:(anonymous)" : $"s3:{caller.Account}{user}",
+            caller.AuditName,
             context.Connection.RemoteIpAddress,
             action,
             subject,

@@ -64,6 +64,12 @@ internal sealed record Caller(string Account)
     /// <summary>The name of the user or account in policies.</summary>
     internal string Arn => Identity?.Arn ?? $"arn:aws:iam::{Account}:root";
 
+    /// <summary>The account with its user, role or person, for the audit log.</summary>
+    internal string AuditName =>
+        IsAnonymous ? "s3:(anonymous)"
+        : (Identity?.Arn.Split(':', 6)[^1] ?? Source?.Person) is { } user ? $"s3:{Account}/{user}"
+        : $"s3:{Account}";
+
     /// <summary>Names by which a policy may mean this very caller.</summary>
     internal IEnumerable<string> OwnNames =>
         Service is not null ? ["Service:" + Service]
@@ -131,11 +137,15 @@ internal sealed record Caller(string Account)
 /// <param name="UnixMilliseconds">When the key or the provider was made, or else the older session.</param>
 /// <param name="AccessKey">The key, or null.</param>
 /// <param name="Provider">The provider's name, or null.</param>
+/// <param name="Lease">For the keys of a login at the dashboard: the lease that they end with.</param>
+/// <param name="Person">Who has logged in there.</param>
 internal sealed record CredentialSource(
     string Account,
     long UnixMilliseconds,
     string? AccessKey = null,
-    string? Provider = null
+    string? Provider = null,
+    string? Lease = null,
+    string? Person = null
 );
 
 /// <summary>A user or role of an account.</summary>

@@ -12,6 +12,7 @@ internal sealed class CallerStore(
     IdentityStore identities,
     IdentityProviders providers,
     SessionTokens sessions,
+    LoginLeases leases,
     TimeProvider time
 ) : ICallerDirectory
 {
@@ -146,7 +147,7 @@ internal sealed class CallerStore(
         {
             throw new S3Exception(
                 S3Error.InvalidToken,
-                "The session has ended, because the access key or the identity provider that it came from has."
+                "The session has ended, because the key, the login or the identity provider that it came from has."
             );
         }
 
@@ -177,6 +178,7 @@ internal sealed class CallerStore(
     ) =>
         source switch
         {
+            { Lease: { } lease } => await leases.HoldsAsync(lease, cancellation),
             { AccessKey: not null } => key?.Caller.Source == source,
             { Provider: { } name } => (
                 await providers.FindAsync(source.Account, name, cancellation)

@@ -101,6 +101,16 @@ internal sealed class IamRequests(params IIamActions[] actions)
             );
         }
 
+        // A role would lead to IAM, and there to keys that outlast the person's login.
+        if (call.Caller.Source?.Lease is not null && (call.Service == "iam" || call.Action == "AssumeRole"))
+        {
+            throw new IamException(
+                "AccessDenied",
+                403,
+                "The temporary keys of a login cannot call IAM or assume a role. Use an access key."
+            );
+        }
+
         // They could make lasting keys, or change what their holder may do after they have ended.
         if (call.Service == "iam" && call.Caller is { IsTemporary: true, Identity: null or { RoleArn: null } })
         {

@@ -18,7 +18,8 @@ internal sealed class IamService : IIamActions
         Identities = new IdentityStore(pool, time);
         Providers = new IdentityProviders(pool, time);
         Tokens = new SessionTokens(pool);
-        var callers = new CallerStore(Users, Identities, Providers, Tokens, time);
+        Leases = new LoginLeases(pool, time);
+        var callers = new CallerStore(Users, Identities, Providers, Tokens, Leases, time);
         Callers = callers;
         _parts =
         [
@@ -48,6 +49,8 @@ internal sealed class IamService : IIamActions
 
     /// <summary>The tokens of temporary credentials. STS issues them, and IAM reads them.</summary>
     internal SessionTokens Tokens { get; }
+
+    internal LoginLeases Leases { get; }
 
     // A key that expires could make one that does not, also by way of a role.
     private async ValueTask<object[]> RunUnlessExpiringAsync(IamAction action, IamCall call) =>

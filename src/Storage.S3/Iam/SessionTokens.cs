@@ -48,6 +48,11 @@ internal sealed record SessionGrant
     public long? IssuedUnixSeconds { get; init; }
 
     public long ExpiresUnixSeconds { get; init; }
+
+    internal static string NewAccessKey() =>
+        "ASIA" + RandomNumberGenerator.GetString("ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 16);
+
+    internal static string NewSecret() => RandomNumberGenerator.GetHexString(40);
 }
 
 /// <summary>

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using System.Xml.Linq;
 using Storage.S3.Access;
 using Storage.S3.Backend;
@@ -178,8 +177,8 @@ internal sealed class StsService(IamService iam, S3Options options, TimeProvider
             Source = call.Caller.Source,
             AccountCreatedUnixMilliseconds = owner.CreatedUnixMilliseconds,
             IssuedUnixSeconds = now.ToUnixTimeSeconds(),
-            AccessKey = "ASIA" + RandomNumberGenerator.GetString("ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 16),
-            Secret = RandomNumberGenerator.GetHexString(40),
+            AccessKey = SessionGrant.NewAccessKey(),
+            Secret = SessionGrant.NewSecret(),
             ExpiresUnixSeconds = now.ToUnixTimeSeconds() + seconds,
         };
         return new XElement(

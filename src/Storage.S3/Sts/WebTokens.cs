@@ -22,14 +22,10 @@ internal sealed class WebTokens(IdentityProviders providers, AllowedAddresses al
 {
     private const int LongestToken = 20_000;
     private const int MostRemembered = 1000;
-    private static readonly TimeSpan s_skew = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan s_keysLife = TimeSpan.FromMinutes(10);
 
     // Anybody may send a token with an unknown key; the provider is not asked more often for that.
     private static readonly TimeSpan s_betweenFetches = TimeSpan.FromSeconds(5);
-
-    // No HMAC: its key would be a public one.
-    private static readonly string[] s_algorithms = "RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512".Split(' ');
 
     // A redirect could lead to an address that is not allowed.
     private static readonly HttpClient s_http = new(
@@ -58,15 +54,7 @@ internal sealed class WebTokens(IdentityProviders providers, AllowedAddresses al
         DateTime now = time.GetUtcNow().UtcDateTime;
         TokenValidationResult result = await new JsonWebTokenHandler().ValidateTokenAsync(
             token,
-            new TokenValidationParameters
-            {
-                ValidIssuer = provider.Url,
-                ValidAudiences = audiences,
-                IgnoreTrailingSlashWhenValidatingAudience = false,
-                ValidAlgorithms = s_algorithms,
-                IssuerSigningKeys = keys,
-                LifetimeValidator = (from, until, _, _) => until > now - s_skew && !(from > now + s_skew),
-            }
+            WebTokenRules.For(provider.Url, audiences, keys, now)
         );
         if (!result.IsValid)
         {

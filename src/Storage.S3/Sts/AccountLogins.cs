@@ -1,0 +1,112 @@
+using System.Security.Cryptography;
+using System.Text;
+using Storage.Client;
+using Storage.S3.Access;
+using Storage.S3.Backend;
+using Storage.S3.Iam;
+using Storage.S3.Protocol;
+
+namespace Storage.S3.Sts;
+
+/// <summary>Whom an access key belongs to.</summary>
+/// <param name="Account">The account's full id.</param>
+/// <param name="Name">The account or its IAM user, as the audit log names it.</param>
+/// <param name="KeyCreatedUnixMilliseconds">Tells the key from a later one with the same text.</param>
+public sealed record AccessKeyHolder(string Account, string Name, long KeyCreatedUnixMilliseconds);
+
+/// <summary>Temporary credentials that count only while their lease is extended.</summary>
+public sealed record LeasedKeys(string AccessKey, string SecretKey, string SessionToken)
+{
+    /// <summary>Leaves the secrets out, so that no log shows them.</summary>
+    public override string ToString() => AccessKey;
+}
+
+/// <summary>What logins at the dashboard need of S3. Safe for concurrent use.</summary>
+/// <param name="client">A client that may be called from any thread.</param>
+/// <param name="options">The index pool's name.</param>
+/// <param name="time">The clock.</param>
+public sealed class AccountLogins(IObjectClient client, S3Options options, TimeProvider time)
+{
+    private readonly IamService _iam = new(client, options, time);
+    private readonly Pool _index = Pool.OfIndex(client, options, time);
+
+    /// <summary>Checks a key as a gateway does, so the answer may be 10 seconds old.</summary>
+    /// <returns>Null if a gateway would refuse the key.</returns>
+    public async Task<AccessKeyHolder?> FindHolderAsync(string accessKey, string secret, CancellationToken cancellation)
+    {
+        if (
+            accessKey.Any(char.IsControl)
+            || !await _index.ExistsAsync(cancellation)
+            || await _iam.Callers.FindSecretAsync(accessKey, "", cancellation) is not { } known
+            || !CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(known), Encoding.UTF8.GetBytes(secret))
+        )
+        {
+            return null;
+        }
+
+        try
+        {
+            Caller caller = await _iam.Callers.FindCallerAsync(accessKey, "", cancellation);
+            return new AccessKeyHolder(caller.Account, caller.AuditName, caller.Source!.UnixMilliseconds);
+        }
+        catch (S3Exception refusal) when (refusal.Error.Status == 403)
+        {
+            return null; // the account is suspended, or the key has just ended
+        }
+    }
+
+    /// <summary>Makes keys with an account's rights in S3, and none in IAM. They count after
+    /// <see cref="ExtendAsync"/>.</summary>
+    /// <param name="account">The account's full id.</param>
+    /// <param name="createdUnixMilliseconds">When the account that is meant was made.</param>
+    /// <param name="person">Who gets them, for the audit log.</param>
+    /// <param name="expires">When they end, whatever their lease says.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="UnauthorizedAccessException">The account was removed.</exception>
+    public async Task<LeasedKeys> IssueAsync(
+        string account,
+        long createdUnixMilliseconds,
+        string person,
+        DateTimeOffset expires,
+        CancellationToken cancellation
+    )
+    {
+        if ((await _iam.Users.FindAsync(account, cancellation))?.CreatedUnixMilliseconds != createdUnixMilliseconds)
+        {
+            throw new UnauthorizedAccessException(
+                $"the S3 account {account} was removed. Ask an administrator to run 'storage login map' again."
+            );
+        }
+
+        DateTimeOffset now = time.GetUtcNow();
+        string accessKey = SessionGrant.NewAccessKey();
+        var grant = new SessionGrant
+        {
+            AccessKey = accessKey,
+            Secret = SessionGrant.NewSecret(),
+            Account = account,
+            AccountCreatedUnixMilliseconds = createdUnixMilliseconds,
+            Source = new CredentialSource(account, now.ToUnixTimeMilliseconds(), Lease: accessKey, Person: person),
+            IssuedUnixSeconds = now.ToUnixTimeSeconds(),
+            ExpiresUnixSeconds = expires.ToUnixTimeSeconds(),
+        };
+        return new LeasedKeys(accessKey, grant.Secret, await _iam.Tokens.WriteAsync(grant, cancellation));
+    }
+
+    /// <summary>Lets keys count until a time. Gateways take them for up to 10 seconds more.</summary>
+    public Task ExtendAsync(LeasedKeys keys, DateTimeOffset until, CancellationToken cancellation) =>
+        _iam.Leases.SetAsync(keys.AccessKey, until, cancellation);
+
+    /// <summary>Ends keys. Gateways take them for up to 10 seconds more.</summary>
+    public Task RevokeAsync(LeasedKeys keys, CancellationToken cancellation) =>
+        _iam.Leases.RemoveAsync(Encoding.UTF8.GetBytes(keys.AccessKey), cancellation);
+
+    /// <summary>Removes the leases that a monitor has left behind when it ended.</summary>
+    public async Task TrimAsync(CancellationToken cancellation)
+    {
+        if (await _index.ExistsAsync(cancellation))
+        {
+            await _iam.Leases.TrimAsync(cancellation);
+        }
+    }
+}
