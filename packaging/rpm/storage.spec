@@ -16,7 +16,7 @@ AutoReqProv: no
 Requires: libc.so.6(GLIBC_@GLIBC@)(64bit), libgcc_s.so.1()(64bit), libstdc++.so.6()(64bit)
 Requires: libssl.so.3()(64bit), libz.so.1()(64bit), /usr/share/zoneinfo/UTC
 Requires: /usr/sbin/useradd, coreutils, e2fsprogs, grep, util-linux
-Recommends: ca-certificates, chrony, cryptsetup, smartmontools, systemd
+Recommends: ca-certificates, chrony, cryptsetup, openldap, smartmontools, systemd
 
 %description
 Storage keeps data in several copies on the disks of a cluster's nodes, and

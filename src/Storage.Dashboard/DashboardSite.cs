@@ -1,13 +1,13 @@
 using Grpc.Core;
-using Microsoft.AspNetCore.Components.Web;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
-using Microsoft.Extensions.DependencyInjection;
 using Storage.Daemons.Monitors;
 using Storage.Daemons.Web;
 using Storage.Dashboard.Pages;
+using Storage.Dashboard.Tenants;
 using Storage.Hosting;
 using Storage.Services;
+using static Storage.Dashboard.PageRenderer;
 
 namespace Storage.Dashboard;
 
@@ -15,9 +15,7 @@ namespace Storage.Dashboard;
 /// The dashboard. Each page is rendered here, whole, and a browser that wants it live asks again: a monitor holds
 /// nothing for an open tab. Each change is a <see cref="Button"/>.
 /// </summary>
-/// <param name="view">The monitor.</param>
-/// <param name="describe">What a command's help says that it does.</param>
-public sealed class DashboardSite(ClusterObserver view, Func<string[], string> describe)
+public sealed class DashboardSite
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(5);
     private static readonly Dictionary<string, Type> s_pages = new()
@@ -56,9 +54,26 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         ["/faults"] = typeof(FaultsPage),
     };
 
-    private readonly Logins _logins = new(view);
-    private readonly ChangeRunner _runner = new(view);
-    private readonly ClusterReadings _readings = new(view);
+    private readonly ClusterObserver _view;
+    private readonly Func<string[], string> _describe;
+    private readonly Logins _logins;
+    private readonly LoginRequests _loginRequests;
+    private readonly ChangeRunner _runner;
+    private readonly ClusterReadings _readings;
+    private readonly TenantSite _tenants;
+
+    /// <summary>Makes the dashboard of a monitor.</summary>
+    /// <param name="view">The monitor.</param>
+    /// <param name="describe">What a command's help says that it does.</param>
+    public DashboardSite(ClusterObserver view, Func<string[], string> describe)
+    {
+        (_view, _describe) = (view, describe);
+        _logins = new Logins(view, TimeProvider.System);
+        _loginRequests = new LoginRequests(view, _logins, TimeProvider.System);
+        _runner = new ChangeRunner(view);
+        _readings = new ClusterReadings(view);
+        _tenants = new TenantSite(view, _runner);
+    }
 
     /// <summary>Answers one request of a browser. Failures that a user can understand, and a cluster that takes too
     /// long, are answered as refusals.</summary>
@@ -67,7 +82,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         Protect(call.Response);
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(call.RequestAborted);
         patience.CancelAfter(s_patience);
-        var visit = new Visit(call, view, null)
+        var visit = new Visit(call, _view, null)
         {
             Patience = patience.Token,
             Readings = _readings,
@@ -75,7 +90,13 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         };
         try
         {
-            visit = visit with { User = _logins.Find(call) };
+            if (RouteWithoutLogin(visit) is { } answer)
+            {
+                await answer;
+                return;
+            }
+
+            visit = visit with { User = await _logins.FindAsync(call, patience.Token) };
             await RouteAsync(visit = visit with { Run = _runner.Find(visit["job"], visit.User) });
         }
         catch (Exception e)
@@ -134,23 +155,6 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         );
     }
 
-    private static async Task RenderAsync(Visit visit, Type page, int status = 200)
-    {
-        if (visit.User is not null)
-        {
-            visit = visit with { State = await visit.Readings.ReadStateAsync() };
-        }
-
-        await using ServiceProvider services = new ServiceCollection().AddSingleton(visit).BuildServiceProvider();
-        await using var renderer = new HtmlRenderer(services, visit.View.Context.Logging);
-        string html = await renderer.Dispatcher.InvokeAsync(async () =>
-            (await renderer.RenderComponentAsync(page)).ToHtmlString()
-        );
-        visit.Call.Response.StatusCode = status;
-        visit.Call.Response.ContentType = "text/html; charset=utf-8";
-        await visit.Call.Response.WriteAsync(html);
-    }
-
     private static async Task SendAssetAsync(HttpContext call, string type)
     {
         await using Stream asset = typeof(DashboardSite).Assembly.GetManifestResourceStream(call.Request.Path)!;
@@ -160,28 +164,53 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
 
     private static string BackOf(IFormCollection form) =>
         form["back"].ToString() is var back
-        && s_pages.ContainsKey(back.Split('?')[0])
+        && back.Split('?')[0] is var path
+        && (s_pages.ContainsKey(path) || IsTenantPath(path))
         && back.All(c => c is > ' ' and <= '~')
             ? back
             : "/";
 
-    private Task RouteAsync(Visit visit) =>
-        (visit.Call.Request.Method, visit.Call.Request.Path.Value) switch
+    private static bool IsTenantPath(string path) => path == "/my" || path.StartsWith("/my/", StringComparison.Ordinal);
+
+    private static Task RedirectAsync(Visit visit, string path)
+    {
+        visit.Call.Response.Redirect(path);
+        return Task.CompletedTask;
+    }
+
+    // Null for a request that needs its visitor. Judging a login may need OSDs, and these have to work without them.
+    private Task? RouteWithoutLogin(Visit visit) =>
+        (visit.Call.Request.Method, visit.Call.Request.Path.Value?.Split('/')) switch
         {
+            // This one does come from another site. Its state binds it to the browser.
+            ("GET", ["", "login", var provider, "callback"]) => _loginRequests.TakeAnswerAsync(visit, provider),
             _ when IsForeign(visit.Call.Request) => throw new UnauthorizedAccessException(
                 "the request comes from another site's page."
             ),
-            ("GET", "/site.css") => SendAssetAsync(visit.Call, "text/css"),
-            ("GET", "/site.js") => SendAssetAsync(visit.Call, "text/javascript"),
-            ("GET", "/icon.svg") => SendAssetAsync(visit.Call, "image/svg+xml"),
-            ("POST", "/login") => LogInAsync(visit),
+            ("GET", ["", "site.css"]) => SendAssetAsync(visit.Call, "text/css"),
+            ("GET", ["", "site.js" or "tenant.js"]) => SendAssetAsync(visit.Call, "text/javascript"),
+            ("GET", ["", "icon.svg"]) => SendAssetAsync(visit.Call, "image/svg+xml"),
+            ("GET", ["", "login"]) => RenderAsync(visit, typeof(Login)),
+            ("GET", ["", "login", var provider]) => _loginRequests.SendToProviderAsync(visit, provider),
+            ("POST", ["", "login"]) => LogInAsync(visit),
+            ("POST", ["", "logout"]) => LogOutAsync(visit),
+            _ => null,
+        };
+
+    private Task RouteAsync(Visit visit) =>
+        (visit.Call.Request.Method, visit.Call.Request.Path.Value) switch
+        {
             ("PUT", _) when visit.User is null => throw new UnauthorizedAccessException("log in again."),
             var request when visit.User is null => RenderAsync(
                 visit,
                 typeof(Login),
                 request is ("GET", "/") ? 200 : 401
             ),
-            ("POST", "/logout") => LogOutAsync(visit),
+            (_, { } path) when IsTenantPath(path) => _tenants.ServeAsync(visit),
+            ("GET", "/") when visit.User is not { SeesCluster: true } => RedirectAsync(visit, "/my"),
+            _ when visit.User is not { SeesCluster: true } => throw new UnauthorizedAccessException(
+                "this needs the role viewer. Your own pages are at /my."
+            ),
             ("POST", "/change") => ChangeAsync(visit),
             ("POST", "/rehearse") => RehearseAsync(visit),
             ("GET", "/object") => new Transfers(visit, _runner).SendObjectAsync(),
@@ -195,55 +224,31 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
     private async Task LogInAsync(Visit visit)
     {
         IFormCollection form = await visit.Call.Request.ReadFormAsync();
-        if (_logins.TryBegin(visit.Call, form["user"].ToString(), form["password"].ToString()))
-        {
-            visit.Call.Response.Redirect(BackOf(form));
-            return;
-        }
-
-        // A name that no user has may be a password in the wrong field.
-        string claimed = Nodes.Administration.DashboardAccess.PrincipalOf(form["user"].ToString(), "").Name;
-        view.Context.Audit.AddRefusedLogin(
-            "dashboard",
-            view.Map.Security.Entities.ContainsKey(claimed) ? claimed : "(an unknown user)",
-            Rpc.Admin.AuditText.AddressOf(visit.Call.Connection.RemoteIpAddress),
-            "the user or the password is wrong"
-        );
-        view.Context.WarnOfConnection($"a login from {visit.Call.Connection.RemoteIpAddress} has failed");
-        await RenderAsync(
-            visit with
-            {
-                User = null,
-                Message = "The user or the password is wrong.",
-            },
-            typeof(Login),
-            401
-        );
+        await _loginRequests.TakeFormAsync(visit, form, BackOf(form));
     }
 
     private Task LogOutAsync(Visit visit)
     {
         _logins.End(visit.Call);
-        visit.Call.Response.Redirect("/");
-        return Task.CompletedTask;
+        return RedirectAsync(visit, "/");
     }
 
     private async Task RehearseAsync(Visit visit)
     {
         IFormCollection form = await visit.Call.Request.ReadFormAsync();
-        var change = Change.Of(form, view.TakesFaults);
+        var change = Change.Of(form, _view.TakesFaults);
         await RenderAsync(visit with { Planned = (change, BackOf(form)) }, typeof(RehearsalPage));
     }
 
     private async Task ChangeAsync(Visit visit)
     {
         IFormCollection form = await visit.Call.Request.ReadFormAsync();
-        var run = new ChangeRun(view, visit.User!, Change.Of(form, view.TakesFaults), BackOf(form));
-        var button = Button.Find(form["verb"].ToString(), view.TakesFaults);
+        var run = new ChangeRun(_view, visit.User!, Change.Of(form, _view.TakesFaults), BackOf(form));
+        var button = Button.Find(form["verb"].ToString(), _view.TakesFaults);
         if (run.Change.WantsConfirmation)
         {
             _runner.Require(run); // nobody is asked to confirm what would be refused
-            string warning = button.Warning ?? describe(run.Change.Verb);
+            string warning = button.Warning ?? _describe(run.Change.Verb);
             foreach (string line in button.Stakes is null ? [] : await button.Stakes(run))
             {
                 run.Print(line);

@@ -30,9 +30,16 @@ internal sealed record Visitor(Principal Principal, Capabilities Rights)
     /// <summary>The IP address of its browser.</summary>
     public string Address { get; init; } = "";
 
+    /// <summary>The S3 accounts that it works with.</summary>
+    public IReadOnlyList<IAccountLogin> Accounts { get; init; } = [];
+
+    /// <summary>Whether it may see the cluster's pages. Everybody else is a tenant, and sees only its own.</summary>
+    public bool SeesCluster => Rights.Cluster != Access.None;
+
     /// <summary>The role that comes nearest to its rights.</summary>
     public string Role =>
         Rights.IsAdmin ? DashboardRoles.Admin
+        : !SeesCluster ? "tenant"
         : Enum.GetValues<Privilege>().Any(Has) ? DashboardRoles.Operator
         : DashboardRoles.Viewer;
 

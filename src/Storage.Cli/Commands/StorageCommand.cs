@@ -37,6 +37,7 @@ internal static class StorageCommand
         ("usage", UsageCommand.Build),
         ("monitoring", NativeCommand.IsRunning ? null : MonitoringCommands.Monitoring),
         ("dashboard", NativeCommand.IsRunning ? null : MonitoringCommands.Dashboard),
+        ("login", NativeCommand.IsRunning ? null : LoginCommands.Build),
         ("mon", MonitorCommands.Build),
         ("osd", OsdCommands.Build),
         ("gateway", GatewayCommands.Build),

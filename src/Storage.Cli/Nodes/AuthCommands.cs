@@ -220,7 +220,9 @@ internal static class AuthCommands
                         one.Name,
                         string.Join(", ", one.Allow),
                         one.Keys.Count,
-                        one.ExpiresUnixMs == 0 ? "(a password)" : Amount.LocalTime(one.ExpiresUnixMs),
+                        Storage.Cluster.Entity.IsOfProvider(one.Name) ? "(a provider)"
+                            : one.ExpiresUnixMs == 0 ? "(a password)"
+                            : Amount.LocalTime(one.ExpiresUnixMs),
                         string.Join(", ", one.Addresses)
                     );
                 }

@@ -5,6 +5,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Hosting;
 using Storage.Observability;
+using Storage.S3.Sts;
 using Storage.S3.Users;
 using Storage.Services;
 using Storage.Volumes;
@@ -23,6 +24,9 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
 
     /// <summary>The buckets of all S3 users, as an operator sees them.</summary>
     public OperatorBuckets Buckets { get; } = new(client, TimeProvider.System, log);
+
+    /// <summary>Checks and issues the S3 keys of the dashboard's visitors.</summary>
+    public AccountLogins Accounts => field ??= new(client, new Storage.S3.S3Options(), TimeProvider.System);
 
     internal Census? LastCensus { get; private set; }
 

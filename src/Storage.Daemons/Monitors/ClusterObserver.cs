@@ -7,6 +7,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Daemons.Logins;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Monitor;
@@ -72,6 +73,9 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     /// <summary>Whether this monitor knows of a leader. Without one, no request to the monitors is answered.</summary>
     public bool HasLeader => daemon.LeaderId != 0;
 
+    /// <summary>The logins through providers at this monitor.</summary>
+    public PersonLogins People => field ??= new(new MonitorLoginHost(this, daemon), TimeProvider.System);
+
     internal ScrapeTargets Targets { get; } = new();
 
     /// <summary>How to reach the cluster from here.</summary>
@@ -87,6 +91,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     {
         var contents = new ContentSurvey(this, daemon);
         daemon.TestSender = _courier = new Courier(this, daemon);
+        daemon.LoginTest = People.Clients.TestAsync;
         _chores = Task.WhenAll(
             RepeatAsync("the history", s_look, LookAsync, Load),
             RepeatAsync("the history's file", TimeSpan.FromMinutes(10), _ => Task.Run(Save, CancellationToken.None)),
@@ -100,6 +105,9 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the count of volumes", TimeSpan.FromSeconds(15), contents.CountVolumesAsync),
             RepeatAsync("the names of damaged data", s_look, contents.NameDamageAsync),
             RepeatAsync("the delivery of messages", TimeSpan.FromSeconds(1), _courier.TickAsync),
+            RepeatAsync("the upkeep of logins", TimeSpan.FromSeconds(1), KeepLoginsAsync),
+            RepeatAsync("the test of login providers", TimeSpan.FromSeconds(30), People.Clients.ProbeAsync),
+            RepeatAsync("the removal of old logins' leases", TimeSpan.FromHours(1), People.TrimLeasesAsync),
             context.RunAuditAsync(ReportAsync, _ending.Token)
         );
     }
@@ -180,6 +188,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     {
         await _ending.CancelAsync();
         await _chores;
+        await People.Idle;
         await (_courier?.DisposeAsync() ?? default);
         await TryAsync("the history's file", _ => Task.Run(Save, CancellationToken.None));
         if (_client is { IsCompletedSuccessfully: true } open)
@@ -230,6 +239,13 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
                 cancellation
             );
         }
+    }
+
+    private Task KeepLoginsAsync(CancellationToken cancellation)
+    {
+        People.Tick(cancellation);
+        daemon.LoginProviders = People.Clients.Health;
+        return Task.CompletedTask;
     }
 
     private async Task CountAsync(CancellationToken cancellation)

@@ -22,6 +22,7 @@ internal sealed class MonitorMetrics(
     public async Task WriteAsync(MetricPage page, HttpContext call)
     {
         await thread.InvokeAsync(() => daemon.WriteMetrics(page));
+        view.People.Write(page);
         if (await TryLookAsync(call) is { } cluster)
         {
             ClusterMetrics.Write(page, cluster);

@@ -71,6 +71,18 @@ public sealed class S3UserService
             cancellation
         );
 
+    /// <summary>Names users for a mapping of logins, so that later users with the same ids are not meant.</summary>
+    public Task<Rpc.Admin.MappedAccount[]> IdentifyAsync(string[] ids, Caller caller, CancellationToken cancellation)
+    {
+        return _s3.RunAsync(caller, () => Task.WhenAll(ids.Distinct().Select(FindOneAsync)), cancellation);
+
+        async Task<Rpc.Admin.MappedAccount> FindOneAsync(string id)
+        {
+            S3User user = await _s3.Users.FindAsync(S3Fields.User(id), cancellation) ?? throw NoUser(id);
+            return new() { Name = user.FullId, CreatedUnixMs = user.CreatedUnixMilliseconds };
+        }
+    }
+
     /// <summary>Lists users, without their secrets.</summary>
     public Task<S3UserPage> ListAsync(ListS3UsersRequest request, Caller caller, CancellationToken cancellation) =>
         _s3.RunAsync(

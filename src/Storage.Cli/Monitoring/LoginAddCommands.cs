@@ -1,0 +1,128 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Monitor.Logins;
+using Storage.Rpc.Admin;
+using static Storage.Cli.Monitoring.LoginCommands;
+
+namespace Storage.Cli.Monitoring;
+
+/// <summary><c>login add-oidc</c> and <c>login add-ldap</c>.</summary>
+internal static class LoginAddCommands
+{
+    public static Verb Oidc()
+    {
+        Option<string?> client = Text("--client-id", "ID", "What the provider calls the dashboard."),
+            claim = Text("--groups-claim", "CLAIM", "The claim with the groups, or a path with dots. Default: groups.");
+        Option<string[]> scopes = Several("--scope", "SCOPE", "Replaces profile, email, groups and offline_access.");
+        var consent = new Option<bool>("--ask-consent")
+        {
+            Description = "Have people consent at each login. Some providers give a refresh token only then.",
+        };
+        var verb = new Verb(
+            "add-oidc",
+            "Adds a provider of OpenID Connect.",
+            "storage login add-oidc sso https://id.example.org/realms/main --client-id storage --secret-file secret"
+        )
+        {
+            client,
+            claim,
+            scopes,
+            consent,
+        };
+        return Complete(verb, "The issuer.", "the client's secret", run => new LoginProvider
+        {
+            Oidc = new OidcSettings
+            {
+                ClientId = run.Get(client) ?? "",
+                GroupsClaim = run.Get(claim) ?? "",
+                Scopes = { run.Get(scopes) ?? Enumerable.Empty<string>() },
+                AskConsent = run.Get(consent),
+            },
+        });
+    }
+
+    public static Verb Ldap()
+    {
+        Option<string?> bind = Text("--bind-dn", "DN", "Who searches the directory. Default: an anonymous client."),
+            users = Text("--user-base", "DN", "Where people are searched."),
+            userFilter = Text(
+                "--user-filter",
+                "FILTER",
+                "Finds {user}. Default: by uid, sAMAccountName or userPrincipalName."
+            ),
+            groups = Text("--group-base", "DN", "Where groups are searched. Default: read the person's memberOf."),
+            groupFilter = Text(
+                "--group-filter",
+                "FILTER",
+                "Finds the groups of {dn} or {user}. Default: by member, uniqueMember or memberUid."
+            );
+        var plain = new Option<bool>("--plain-text") { Description = "Send passwords to ldap:// without StartTLS." };
+        var verb = new Verb(
+            "add-ldap",
+            "Adds an LDAP directory, such as Active Directory.",
+            "storage login add-ldap corp ldaps://dc.example.org --user-base dc=example,dc=org --ca-file ca.pem"
+        )
+        {
+            bind,
+            users,
+            userFilter,
+            groups,
+            groupFilter,
+            plain,
+        };
+        return Complete(verb, "The server, with ldaps:// or ldap://.", "the password of --bind-dn", run =>
+            new LoginProvider
+            {
+                Ldap = new LdapSettings
+                {
+                    BindDn = run.Get(bind) ?? "",
+                    UserBase = run.Get(users) ?? "",
+                    UserFilter = run.Get(userFilter) ?? "",
+                    GroupBase = run.Get(groups) ?? "",
+                    GroupFilter = run.Get(groupFilter) ?? "",
+                    PlainText = run.Get(plain),
+                },
+            }
+        );
+    }
+
+    // Adds what both kinds have.
+    private static Verb Complete(Verb verb, string urlHelp, string secretHelp, Func<Invocation, LoginProvider> read)
+    {
+        Argument<string> name = Provider();
+        var url = new Argument<string>("URL") { Description = urlHelp };
+        Option<string?> secret = Text("--secret-file", "FILE", $"Holds {secretHelp}; - for standard input."),
+            authority = Text("--ca-file", "FILE", "The provider's authorities, as PEM. Default: those of the system."),
+            limit = Text("--out-within", "TIME", "End a login that was not confirmed for so long. Default: 5m.");
+        var replace = new Option<bool>("--replace") { Description = "Replace all settings if the name is taken." };
+        verb.Add(name);
+        verb.Add(url);
+        verb.Add(secret);
+        verb.Add(authority);
+        verb.Add(limit);
+        verb.Add(replace);
+        return verb.Does(
+            async (run, cancellation) =>
+            {
+                LoginProvider provider = read(run);
+                (provider.Name, provider.Url) = (run.Get(name), run.Get(url));
+                (provider.Secret, provider.CaPem) = (ReadFile(run.Get(secret)), ReadFile(run.Get(authority)));
+                provider.OutWithinSeconds = run.Get(limit) is { } text
+                    ? (uint)Durations.Parse(text, most: TimeSpan.FromHours(12), warn: ServiceCalls.Warn).TotalSeconds
+                    : LoginRules.DefaultOutWithinSeconds;
+                var request = new LoginProviderAddRequest { Provider = provider, Replace = run.Get(replace) };
+                run.Print(
+                    await run.Admin.LoginProviderAddAsync(request, cancellationToken: cancellation),
+                    $"provider {provider.Name} is set. 'storage login test {provider.Name}' tries it, and "
+                        + "'storage login map' lets a group in."
+                        + (provider.Oidc is null ? "" : $"\nIts redirect URI: DASHBOARD/login/{provider.Name}/callback")
+                );
+            }
+        );
+
+        static string ReadFile(string? file) =>
+            file is null ? ""
+            : UserText.Decode(UserText.ReadFileOrInput(file, 32 << 10)).TrimEnd('\r', '\n') is [_, ..] content ? content
+            : throw new OperatorException($"{file} is empty.");
+    }
+}

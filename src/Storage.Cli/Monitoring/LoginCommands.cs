@@ -1,0 +1,181 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Cluster;
+using Storage.Monitor.Logins;
+using Storage.Rpc.Admin;
+
+namespace Storage.Cli.Monitoring;
+
+/// <summary><c>login</c>: the providers through which people log in, and what their groups get.</summary>
+internal static class LoginCommands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "login",
+            "Logins at the dashboard by OpenID Connect and LDAP.",
+            LoginAddCommands.Oidc(),
+            LoginAddCommands.Ldap(),
+            List(),
+            Test(),
+            Map(),
+            Unmap(),
+            Remove()
+        );
+
+    public static Argument<string> Provider() => new("PROVIDER") { Description = "The provider's name." };
+
+    public static Option<string?> Text(string option, string value, string description) =>
+        new(option) { Description = description, HelpName = value };
+
+    public static Option<string[]> Several(string option, string value, string description) =>
+        new(option) { Description = description + " May be repeated.", HelpName = value };
+
+    private static Argument<string> Group() =>
+        new("GROUP") { Description = "The group as the provider names it; for LDAP its whole DN." };
+
+    private static Verb List() =>
+        new Verb("ls", "The providers and their mapped groups. Shows no secret.", "storage login ls").Does(
+            async (run, cancellation) =>
+            {
+                LoginSettings all = await run.Admin.LoginListAsync(
+                    new LoginListRequest(),
+                    cancellationToken: cancellation
+                );
+                var providers = new LongTable("PROVIDER", "ADDRESS", "OUT WITHIN", "PROBLEM");
+                foreach (LoginProvider one in all.Providers)
+                {
+                    string limit = Durations.Exact(TimeSpan.FromSeconds(one.OutWithinSeconds));
+                    providers.Row(one.Name, one.Url, limit, all.Problems.GetValueOrDefault(one.Name, "-"));
+                }
+
+                var mappings = new LongTable("PROVIDER", "GROUP", "GETS");
+                foreach (LoginMapping one in all.Mappings)
+                {
+                    mappings.Row(one.Provider, one.Group, LoginRules.GrantsOf(one));
+                }
+
+                run.Print(all, console =>
+                {
+                    providers.Print(console);
+                    Console.Out.WriteLine();
+                    mappings.Print(console);
+                });
+            }
+        );
+
+    private static Verb Test()
+    {
+        Argument<string> provider = Provider();
+        Option<string?> user = Text("--user", "NAME", "For LDAP: also look this user up, and list the groups.");
+        return new Verb("test", "Has a monitor try a provider.", "storage login test corp --user anna")
+        {
+            provider,
+            user,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new LoginProviderTestRequest { Name = run.Get(provider), User = run.Get(user) ?? "" };
+                ChangeReply reply = await run.Admin.LoginProviderTestAsync(request, cancellationToken: cancellation);
+                run.Print(reply, reply.Message);
+            }
+        );
+    }
+
+    private static Verb Map()
+    {
+        Argument<string> provider = Provider(),
+            group = Group();
+        Option<string?> role = Text("--role", "ROLE", "viewer, operator or admin.");
+        Option<string[]> namespaces = Several("--namespace", "POOL/NAME", "Members manage the volumes in it."),
+            accounts = Several("--s3-account", "USER", "Members get temporary keys of this S3 user."),
+            allow = Several("--allow", "CAPABILITY", "Any other capability, as for 'auth create'.");
+        return new Verb(
+            "map",
+            "Says what a group's members get, in place of what the group has had.",
+            "storage login map sso storage-admins --role admin",
+            "storage login map sso acme --namespace volumes/acme --s3-account acme"
+        )
+        {
+            provider,
+            group,
+            role,
+            namespaces,
+            accounts,
+            allow,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var mapping = new LoginMapping { Provider = run.Get(provider), Group = run.Get(group) };
+                if (run.Get(role) is { } name)
+                {
+                    mapping.Allow.Add(
+                        DashboardRoles.RightsOf(name)?.ToString()
+                            ?? throw new OperatorException("a role is viewer, operator or admin.")
+                    );
+                }
+
+                mapping.Allow.Add((run.Get(namespaces) ?? []).Select(CapabilityOf).Concat(run.Get(allow) ?? []));
+                if (run.Get(accounts) is { Length: > 0 } users)
+                {
+                    MappedAccount[] found = await run.CallAsync(
+                        (services, caller) => services.S3Users.IdentifyAsync(users, caller, cancellation),
+                        cancellation
+                    );
+                    mapping.Accounts.AddRange(found);
+                }
+
+                run.Print(
+                    await run.Admin.LoginMapAsync(mapping, cancellationToken: cancellation),
+                    $"group {mapping.Group} of {mapping.Provider} has: {LoginRules.GrantsOf(mapping)}"
+                );
+            }
+        );
+
+        static string CapabilityOf(string place) =>
+            place.Split('/') is [var pool, var inside]
+                ? Capability.Parse($"volumes rw pool={pool} namespace={inside}").ToString()
+                : throw new OperatorException($"write the namespace with its pool, as in volumes/{place}.");
+    }
+
+    private static Verb Unmap()
+    {
+        Argument<string> provider = Provider(),
+            group = Group();
+        return new Verb("unmap", "Takes from a group's members what it has given them.", "storage login unmap sso acme")
+        {
+            provider,
+            group,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new LoginUnmapRequest { Provider = run.Get(provider), Group = run.Get(group) };
+                run.Print(
+                    await run.Admin.LoginUnmapAsync(request, cancellationToken: cancellation),
+                    $"group {request.Group} of {request.Provider} is no longer mapped"
+                );
+            }
+        );
+    }
+
+    private static Verb Remove()
+    {
+        Argument<string> provider = Provider();
+        return new Verb(
+            "rm",
+            "Removes a provider and its mappings. Its people's logins, keys, jobs and schedules stop.",
+            "storage login rm sso"
+        )
+        {
+            provider,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new LoginProviderRemoveRequest { Name = run.Get(provider) };
+                run.Print(
+                    await run.Admin.LoginProviderRemoveAsync(request, cancellationToken: cancellation),
+                    $"provider {request.Name} is removed, with its mappings and its people's identities"
+                );
+            }
+        );
+    }
+}

@@ -1,0 +1,40 @@
+using System.Text.Json;
+
+namespace Storage.Daemons.Logins;
+
+/// <summary>The claims of a checked ID token, or an answer of one of the provider's endpoints.</summary>
+internal sealed class OidcClaims
+{
+    private readonly JsonElement _root;
+
+    /// <exception cref="JsonException">The text is no JSON.</exception>
+    public OidcClaims(string json)
+    {
+        using var document = JsonDocument.Parse(json);
+        _root = document.RootElement.Clone();
+    }
+
+    /// <summary>What people call the person; null if no claim says so.</summary>
+    public string? Name => this["preferred_username"] ?? this["email"] ?? this["name"];
+
+    /// <summary>Null if the claim is missing, empty or no text.</summary>
+    public string? this[string name] =>
+        Child(_root, name) is { ValueKind: JsonValueKind.String } value && value.GetString() is { Length: > 0 } text
+            ? text
+            : null;
+
+    /// <summary>The texts of a claim; null if it is missing. Names that are URLs have dots too, so the whole name is
+    /// tried before a path such as <c>realm_access.roles</c>.</summary>
+    public string[]? ListOf(string name) =>
+        (Child(_root, name) ?? name.Split('.').Aggregate((JsonElement?)_root, Child)) switch
+        {
+            { ValueKind: JsonValueKind.Array } list => [.. list.EnumerateArray().Select(item => item.ToString())],
+            { ValueKind: JsonValueKind.String } one => [one.ToString()],
+            _ => null,
+        };
+
+    private static JsonElement? Child(JsonElement? parent, string name) =>
+        parent is { ValueKind: JsonValueKind.Object } found && found.TryGetProperty(name, out JsonElement child)
+            ? child
+            : null;
+}

@@ -1,0 +1,216 @@
+using System.Collections.Concurrent;
+using Storage.Monitor.Logins;
+using Storage.Reactor.Metrics;
+using Storage.Rpc.Admin;
+
+namespace Storage.Daemons.Logins;
+
+/// <summary>The logins through providers at one monitor: it begins them, and has them confirmed while they last. A
+/// login fails with <see cref="LoginFailedException"/>. Safe for concurrent use.</summary>
+public sealed class PersonLogins
+{
+    // So a provider may miss some questions before its people are out.
+    private const double QuestionsPerLimit = 5;
+    private static readonly TimeSpan s_leasePatience = TimeSpan.FromSeconds(10);
+
+    private readonly ILoginHost _host;
+    private readonly TimeProvider _time;
+
+    // Each with its last upkeep, which never fails.
+    private readonly ConcurrentDictionary<PersonSession, Task> _sessions = new();
+    private readonly ConcurrentDictionary<(string Method, string Result), long> _tries = new();
+
+    internal PersonLogins(ILoginHost host, TimeProvider time)
+    {
+        (_host, _time) = (host, time);
+        Clients = new ProviderClients(host, time);
+    }
+
+    /// <summary>The names of the providers that take a password.</summary>
+    public IReadOnlyList<string> Directories => NamesOf(LoginProvider.ProtocolOneofCase.Ldap);
+
+    /// <summary>The names of the providers that a browser is sent to.</summary>
+    public IReadOnlyList<string> Issuers => NamesOf(LoginProvider.ProtocolOneofCase.Oidc);
+
+    internal ProviderClients Clients { get; }
+
+    /// <summary>Completes when what <see cref="Tick"/> has started is over.</summary>
+    internal Task Idle => Task.WhenAll(_sessions.Values);
+
+    /// <summary>Logs somebody in at one of <see cref="Directories"/>.</summary>
+    public async Task<PersonSession> LogInAsync(
+        string provider,
+        string user,
+        string password,
+        PasswordGuess guess,
+        CancellationToken cancellation
+    )
+    {
+        LdapClient client = Clients.Find<LdapClient>(provider);
+        DateTimeOffset asked = _time.GetUtcNow();
+        ProviderUser found = await client.LogInAsync(user.Trim(), password, guess, cancellation);
+        return await OpenAsync(client.Provider, found, asked, cancellation);
+    }
+
+    /// <summary>The address at which a browser logs in at one of <see cref="Issuers"/>.</summary>
+    public Task<string> BeginAsync(OidcChallenge challenge, CancellationToken cancellation) =>
+        Clients.Find<OidcClient>(challenge.Provider).BeginAsync(challenge, cancellation);
+
+    /// <summary>Logs in the person whose browser has come back.</summary>
+    /// <param name="challenge">From the browser's cookie.</param>
+    /// <param name="query">Gives a parameter of the request, or an empty text.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task<PersonSession> FinishAsync(
+        OidcChallenge challenge,
+        Func<string, string> query,
+        CancellationToken cancellation
+    )
+    {
+        OidcClient client = Clients.Find<OidcClient>(challenge.Provider);
+        DateTimeOffset asked = _time.GetUtcNow();
+        ProviderUser found = await client.FinishAsync(challenge, query, cancellation);
+        return await OpenAsync(client.Provider, found, asked, cancellation);
+    }
+
+    /// <summary>Counts a try of any kind for the metrics.</summary>
+    /// <param name="method">local, key, ldap or oidc.</param>
+    /// <param name="failure">Null for a success.</param>
+    public void CountTry(string method, LoginFailure? failure) =>
+        _tries.AddOrUpdate((method, failure?.ToString().ToLowerInvariant() ?? "ok"), 1, (_, count) => count + 1);
+
+    /// <summary>Starts the upkeep of each login that has none running, so that a slow provider delays no other.
+    /// </summary>
+    internal void Tick(CancellationToken ending)
+    {
+        foreach ((PersonSession session, Task last) in _sessions)
+        {
+            if (last.IsCompleted && _sessions.ContainsKey(session))
+            {
+                _sessions.TryUpdate(session, KeepAsync(session, ending), last);
+            }
+        }
+    }
+
+    internal async Task TrimLeasesAsync(CancellationToken cancellation)
+    {
+        if (_host.Settings.Providers.Count > 0)
+        {
+            await (await _host.OpenAccountsAsync(cancellation)).TrimAsync(cancellation);
+        }
+    }
+
+    internal void Write(MetricPage page)
+    {
+        foreach (((string method, string result), long count) in _tries)
+        {
+            page.Counter("storage_logins_total", "Tries to log in at this monitor's dashboard")
+                .Add(count, ("method", method), ("result", result));
+        }
+
+        foreach (string name in _host.Settings.Providers.Select(provider => provider.Name))
+        {
+            page.Gauge("storage_login_provider_up", "Whether this monitor can use a login provider")
+                .Add(!Clients.Health.Problems.ContainsKey(name), ("provider", name));
+            page.Gauge("storage_login_sessions", "Logins through a provider at this monitor")
+                .Add(_sessions.Count(one => one.Key.Confirmation.Person.Provider == name), ("provider", name));
+        }
+    }
+
+    private string[] NamesOf(LoginProvider.ProtocolOneofCase protocol) =>
+        [.. _host.Settings.Providers.Where(one => one.ProtocolCase == protocol).Select(one => one.Name)];
+
+    private async Task<PersonSession> OpenAsync(
+        LoginProvider provider,
+        ProviderUser user,
+        DateTimeOffset asked,
+        CancellationToken cancellation
+    )
+    {
+        LoginPerson person = Describe(provider, user, user.Groups);
+        var first = new PersonConfirmation(person, await _host.AdmitAsync(person, cancellation), asked);
+        if (person.Groups.Count == 0)
+        {
+            string groups = string.Join("; ", user.Groups.Take(10).DefaultIfEmpty("none"));
+            throw new LoginFailedException(
+                LoginFailure.Refused,
+                $"none of your groups has rights here; ask an administrator. The provider names these: {groups}"
+            )
+            {
+                Who = first.Principal.Name,
+            };
+        }
+
+        var session = new PersonSession(_host, _time, user, first);
+        _sessions[session] = Task.CompletedTask;
+        return session;
+    }
+
+    private LoginPerson Describe(LoginProvider provider, ProviderUser user, IReadOnlyList<string> groups)
+    {
+        var person = new LoginPerson
+        {
+            Provider = provider.Name,
+            ProviderAddedUnixMs = provider.AddedUnixMs,
+            Subject = user.Subject,
+            Name = string.Concat(user.Name.EnumerateRunes().Take(LoginRules.LongestName / 2)),
+        };
+        var withAll = new LoginPerson(person) { Groups = { groups } };
+        person.Groups.Add(_host.Settings.MappingsOf(withAll).Select(mapping => mapping.Group));
+        return person;
+    }
+
+    // No failure may stop the other logins. The login and its leases then run out by themselves.
+    private async Task KeepAsync(PersonSession session, CancellationToken ending)
+    {
+        try
+        {
+            await ConfirmIfDueAsync(session, ending);
+        }
+        catch (Exception e)
+        {
+            _host.Warn($"confirming the login of {session.Principal.Name}", e);
+        }
+
+        string? endReason = session.FindEndReason();
+        try
+        {
+            using var patience = CancellationTokenSource.CreateLinkedTokenSource(ending);
+            patience.CancelAfter(s_leasePatience);
+            await session.UpdateLeasesAsync(patience.Token);
+        }
+        catch (Exception e)
+        {
+            _host.Warn($"updating the temporary keys of {session.Principal.Name}", e);
+        }
+
+        if (endReason is not null)
+        {
+            session.Audit("logout", endReason);
+            _sessions.TryRemove(session, out _);
+        }
+    }
+
+    private async Task ConfirmIfDueAsync(PersonSession session, CancellationToken cancellation)
+    {
+        DateTimeOffset now = _time.GetUtcNow();
+        if (
+            session.User.Handle is null
+            || _host.Settings.ProviderOf(session.Confirmation.Person) is not { } provider
+            || now < session.LastAsked.AddSeconds(provider.OutWithinSeconds / QuestionsPerLimit)
+            || session.HasEnded
+        )
+        {
+            return;
+        }
+
+        session.LastAsked = now;
+        if (await Clients.Of(provider).ConfirmAsync(session.User, cancellation) is not { } groups)
+        {
+            session.End("the provider no longer vouches for the login");
+            return;
+        }
+
+        LoginPerson person = Describe(provider, session.User, groups);
+        session.Confirmation = new PersonConfirmation(person, await _host.AdmitAsync(person, cancellation), now);
+    }
+}

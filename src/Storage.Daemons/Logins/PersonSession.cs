@@ -1,0 +1,136 @@
+using System.Collections.Concurrent;
+using Storage.Cluster;
+using Storage.Monitor.Logins;
+using Storage.Rpc.Admin;
+using Storage.S3.Sts;
+
+namespace Storage.Daemons.Logins;
+
+/// <summary>What a provider has last said of a person.</summary>
+/// <param name="Person">The person, with its mapped groups.</param>
+/// <param name="Principal">Its identity.</param>
+/// <param name="Asked">When the provider was asked. The answer is no older than that.</param>
+internal sealed record PersonConfirmation(LoginPerson Person, Principal Principal, DateTimeOffset Asked);
+
+/// <summary>A login through a provider. It counts, with its S3 keys, only for the provider's time limit after the last
+/// confirmation. So it ends in time whatever fails. Safe for concurrent use.</summary>
+public sealed class PersonSession
+{
+    private readonly ILoginHost _host;
+    private readonly TimeProvider _time;
+    private readonly ConcurrentDictionary<MappedAccount, (LeasedKeys Keys, DateTimeOffset Until)> _leases = new();
+    private string? _endReason;
+
+    internal PersonSession(ILoginHost host, TimeProvider time, ProviderUser user, PersonConfirmation first)
+    {
+        (_host, _time, User, Confirmation) = (host, time, user, first);
+        LastAsked = first.Asked;
+        Expires = user.Handle is null ? ConfirmedUntil : first.Asked + Lifetime;
+    }
+
+    /// <summary>How long a login of any kind lasts at most.</summary>
+    public static TimeSpan Lifetime { get; } = TimeSpan.FromHours(12);
+
+    /// <summary>The person's identity. The map knows it only if the person has capabilities.</summary>
+    public Principal Principal => Confirmation.Principal;
+
+    /// <summary>When the login and its keys end at the latest.</summary>
+    public DateTimeOffset Expires { get; }
+
+    /// <summary>Whether the login is over. It then stays so.</summary>
+    public bool HasEnded => FindEndReason() is not null;
+
+    /// <summary>The S3 accounts that the mappings give the person now.</summary>
+    public IReadOnlyList<MappedAccount> Accounts =>
+        HasEnded
+            ? []
+            :
+            [
+                .. _host
+                    .Settings.MappingsOf(Confirmation.Person)
+                    .SelectMany(mapping => mapping.Accounts)
+                    .GroupBy(account => account.Name)
+                    .Select(named => named.MaxBy(account => account.CreatedUnixMs)!),
+            ];
+
+    internal ProviderUser User { get; }
+
+    internal PersonConfirmation Confirmation { get; set; }
+
+    /// <summary>When the provider was last asked, with or without an answer.</summary>
+    internal DateTimeOffset LastAsked { get; set; }
+
+    private DateTimeOffset ConfirmedUntil =>
+        Confirmation.Asked.AddSeconds(_host.Settings.ProviderOf(Confirmation.Person)?.OutWithinSeconds ?? 0);
+
+    /// <summary>Ends the login. Its keys are revoked in the background.</summary>
+    /// <param name="reason">For the audit log.</param>
+    public void End(string reason) => Interlocked.CompareExchange(ref _endReason, reason, null);
+
+    /// <summary>Gets this login's keys for one of <see cref="Accounts"/>.</summary>
+    /// <exception cref="UnauthorizedAccessException">The person no longer has the account.</exception>
+    public async Task<LeasedKeys> GetKeysAsync(MappedAccount account, CancellationToken cancellation)
+    {
+        DateTimeOffset until = ConfirmedUntil;
+        if (!Accounts.Contains(account))
+        {
+            throw new UnauthorizedAccessException($"you no longer have the S3 account {account.Name}; log in again.");
+        }
+
+        if (_leases.TryGetValue(account, out var lease))
+        {
+            return lease.Keys;
+        }
+
+        AccountLogins s3 = await _host.OpenAccountsAsync(cancellation);
+        string who = Principal.Name;
+        LeasedKeys keys = await s3.IssueAsync(account.Name, account.CreatedUnixMs, who, Expires, cancellation);
+        await s3.ExtendAsync(keys, until, cancellation);
+        Audit("temporary keys", $"{account.Name} {keys.AccessKey}");
+        return _leases.GetOrAdd(account, (keys, until)).Keys;
+    }
+
+    /// <summary>Null while the login counts.</summary>
+    internal string? FindEndReason()
+    {
+        DateTimeOffset now = _time.GetUtcNow();
+        string? reason =
+            !_host.Settings.MappingsOf(Confirmation.Person).Any() ? "none of the person's groups is mapped"
+            : now >= Expires ? "the login has expired"
+            : now >= ConfirmedUntil ? "the provider has not confirmed the login in time"
+            : null;
+        return Interlocked.CompareExchange(ref _endReason, reason, null) ?? reason;
+    }
+
+    /// <summary>Extends the keys of the accounts that the person still has, and revokes the others.</summary>
+    internal async Task UpdateLeasesAsync(CancellationToken cancellation)
+    {
+        foreach ((MappedAccount account, (LeasedKeys keys, DateTimeOffset leased)) in _leases)
+        {
+            DateTimeOffset until = ConfirmedUntil;
+            if (!Accounts.Contains(account))
+            {
+                await (await _host.OpenAccountsAsync(cancellation)).RevokeAsync(keys, cancellation);
+                _leases.TryRemove(account, out _);
+            }
+            else if (until != leased)
+            {
+                await (await _host.OpenAccountsAsync(cancellation)).ExtendAsync(keys, until, cancellation);
+                _leases[account] = (keys, until);
+            }
+        }
+    }
+
+    internal void Audit(string action, string details) =>
+        _host.Audit(
+            new AuditEntry
+            {
+                Face = "dashboard",
+                Who = Principal.Name,
+                Action = action,
+                Subject = User.Name,
+                Details = details,
+                Result = AuditResults.Ok,
+            }
+        );
+}

@@ -1,0 +1,92 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+using Storage.Rpc.Admin;
+
+namespace Storage.Daemons.Logins;
+
+/// <summary>What a provider has said of a person at the login.</summary>
+internal sealed class ProviderUser(string subject, string name, IReadOnlyList<string> groups)
+{
+    /// <summary>The provider's lasting id of the person.</summary>
+    public string Subject => subject;
+
+    public string Name => name;
+
+    public IReadOnlyList<string> Groups => groups;
+
+    /// <summary>What the provider is asked with again: a refresh token, or the name that was typed. Null if it cannot
+    /// be asked.</summary>
+    public string? Handle { get; set; }
+}
+
+/// <summary>Talks to one provider. Calls fail with <see cref="LoginFailedException"/>. Safe for concurrent use.
+/// </summary>
+[SuppressMessage("Design", "CA1001", Justification = "The semaphore has no handle, and calls outlive a replacement.")]
+internal abstract class ProviderClient(LoginProvider provider, TimeProvider time)
+{
+    private const int MostCalls = 8;
+    private const int PatienceSeconds = 8;
+
+    private readonly SemaphoreSlim _calls = new(MostCalls);
+
+    public LoginProvider Provider => provider;
+
+    protected TimeProvider Time => time;
+
+    /// <summary>Tries what can be tried without a person's password, and says what it has found.</summary>
+    /// <param name="user">Somebody to look up, or empty.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public abstract Task<string> TestAsync(string user, CancellationToken cancellation);
+
+    /// <summary>Asks for a person's groups again.</summary>
+    /// <returns>Null if the provider no longer vouches for this login.</returns>
+    public abstract Task<IReadOnlyList<string>?> ConfirmAsync(ProviderUser user, CancellationToken cancellation);
+
+    /// <summary>Whether an exception comes from the provider or the way to it, and not from a bug.</summary>
+    protected abstract bool IsProviderFault(Exception failure);
+
+    protected SslClientAuthenticationOptions NewTlsOptions()
+    {
+        var options = new SslClientAuthenticationOptions();
+        if (provider.CaPem.Length > 0)
+        {
+            options.CertificateChainPolicy = new X509ChainPolicy
+            {
+                TrustMode = X509ChainTrustMode.CustomRootTrust,
+                RevocationMode = X509RevocationMode.NoCheck,
+            };
+            options.CertificateChainPolicy.CustomTrustStore.ImportFromPem(provider.CaPem);
+        }
+
+        return options;
+    }
+
+    /// <summary>Limits the time and the number of calls, so that a provider that hangs holds little of the monitor.
+    /// </summary>
+    protected async Task<T> CallAsync<T>(Func<CancellationToken, Task<T>> call, CancellationToken cancellation)
+    {
+        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(PatienceSeconds), time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, deadline.Token);
+        try
+        {
+            await _calls.WaitAsync(either.Token);
+            try
+            {
+                return await call(either.Token);
+            }
+            finally
+            {
+                _calls.Release();
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException or IOException || IsProviderFault(e))
+        {
+            cancellation.ThrowIfCancellationRequested();
+            string reason = deadline.IsCancellationRequested
+                ? $"it does not answer within {PatienceSeconds} seconds"
+                : string.Concat(e.GetBaseException().Message.Where(c => !char.IsControl(c)).Take(300));
+            throw new LoginFailedException(LoginFailure.Unavailable, reason, e);
+        }
+    }
+}
