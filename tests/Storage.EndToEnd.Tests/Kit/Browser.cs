@@ -29,7 +29,7 @@ public sealed class Browser(IPlaywright driver, IBrowserContext window, IPage pa
                 [
                     "--disable-gpu",
                     "--no-proxy-server",
-                    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+                    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 127.0.0.2",
                 ],
             }
         );

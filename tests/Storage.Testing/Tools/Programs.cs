@@ -15,6 +15,7 @@ internal static class Programs
         ["cryptsetup"] = "cryptsetup-bin",
         ["dpkg-deb"] = "dpkg",
         ["iscsi-test-cu"] = "libiscsi-bin",
+        ["ldapadd"] = "ldap-utils",
         ["libisal.so.2"] = "libisal2",
         ["mkfs.ext4"] = "e2fsprogs",
         ["mkfs.xfs"] = "xfsprogs",

@@ -1,0 +1,109 @@
+using System.Net;
+using System.Net.Sockets;
+using Storage.Daemons.Logins;
+using Storage.Rpc.Admin;
+using Storage.Tests.Kit.Tools;
+using Xunit;
+using static Storage.Services.Tests.Logins.LoginWorld;
+
+namespace Storage.Services.Tests.Logins;
+
+public sealed class LdapLoginTests
+{
+    [FactWith("slapd", "ldapadd")]
+    public async Task EachTransportAndEachWayToGroupsLetsAMemberIn()
+    {
+        await using Slapd slapd = await Slapd.StartAsync();
+        string ca = await File.ReadAllTextAsync(slapd.CaFile);
+        foreach (LoginWorld world in new[] { At(slapd.Url), At(slapd.Url, ca), At(slapd.TlsUrl, ca, Slapd.Suffix) })
+        {
+            PersonSession session = await world.LogInAsync(@"TEST\Anna ", Slapd.Password);
+            Assert.Matches("^user.anna@corp.[0-9a-f]{12}$", session.Principal.Name);
+            await FailsAsync(LoginFailure.Refused, "your groups", () => world.LogInAsync("ben", Slapd.Password));
+        }
+
+        await using Slapd other = await Slapd.StartAsync();
+        foreach (LoginWorld world in new[] { At(other.TlsUrl), At(other.TlsUrl, ca), At(other.Url, ca) })
+        {
+            await FailsAsync(LoginFailure.Unavailable, "certificate", () => world.LogInAsync("anna", Slapd.Password));
+        }
+    }
+
+    [FactWith("slapd", "ldapadd")]
+    public async Task EmptyPasswordsFilterCharactersAndGuessesAreRefused()
+    {
+        await using Slapd slapd = await Slapd.StartAsync();
+        LoginWorld world = At(slapd.Url);
+        foreach (string password in new[] { "", "\0" })
+        {
+            await FailsAsync(LoginFailure.Refused, "is wrong", () => world.LogInAsync("anna", password));
+        }
+
+        foreach (string name in new[] { "ann*", "x)(uid=anna", @"x\ann\61", "(", "anna{dn}", "" })
+        {
+            await FailsAsync(LoginFailure.Refused, "is wrong", () => world.LogInAsync(name, Slapd.Password));
+        }
+
+        foreach (string spelling in new[] { "anna", "ANNA", @"a\anna", @"b\anna", @"c\anna" })
+        {
+            await FailsAsync(LoginFailure.Refused, "is wrong", () => world.LogInAsync(spelling, "guess"));
+        }
+
+        await FailsAsync(LoginFailure.Throttled, "wait", () => world.LogInAsync("anna", Slapd.Password));
+        world.Clock.Pass(60);
+        await world.LogInAsync("anna", Slapd.Password);
+    }
+
+    [TheoryWith("slapd", "ldapadd")]
+    [InlineData($"dn: {Slapd.Anna}\nchangetype: delete")]
+    [InlineData($"dn: {Slapd.Ops}\nchangetype: modify\ndelete: member\nmember: {Slapd.Anna}")]
+    public async Task ARemovalEndsTheLoginAfterAMinute(string change)
+    {
+        await using Slapd slapd = await Slapd.StartAsync();
+        LoginWorld world = At(slapd.Url);
+        PersonSession session = await world.LogInAsync("anna", Slapd.Password);
+        await world.TickAfterAsync(299);
+        await world.TickAfterAsync(299);
+        Assert.False(session.HasEnded);
+        await slapd.ChangeAsync(change);
+        await world.TickAfterAsync(60);
+        Assert.True(session.HasEnded);
+    }
+
+    [FactWith("slapd")] // for its libldap
+    public async Task ABindThatIsNeverAnsweredCanBeGivenUp()
+    {
+        using var silent = new TcpListener(IPAddress.Loopback, 0);
+        using var patience = new CancellationTokenSource();
+        silent.Start();
+        Task login = At($"ldap://{silent.LocalEndpoint}").LogInAsync("anna", "x", patience.Token);
+        using Socket taken = await silent.AcceptSocketAsync();
+        Assert.Equal(1, await taken.ReceiveAsync(new byte[1].AsMemory()));
+        await patience.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => login.WaitAsync(TimeSpan.FromSeconds(20)));
+    }
+
+    [Theory]
+    [InlineData("userAccountControl", "512", false)]
+    [InlineData("userAccountControl", "514", true)]
+    [InlineData("accountExpires", "0", false)]
+    [InlineData("accountExpires", "9223372036854775807", false)]
+    [InlineData("accountExpires", "130000000000000000", true)]
+    [InlineData("nsAccountLock", "TRUE", true)]
+    [InlineData("pwdAccountLockedTime", "000001010000Z", true)]
+    [InlineData("pwdAccountLockedTime", "20260101000000Z", false)]
+    public void ClosedAccountsAreRecognized(string attribute, string value, bool isDisabled) =>
+        Assert.Equal(isDisabled, LdapRules.IsDisabled(name => name == attribute ? value : null, DateTimeOffset.UtcNow));
+
+    private static LoginWorld At(string url, string ca = "", string groupBase = "") =>
+        new(
+            new LoginProvider
+            {
+                Url = url,
+                CaPem = ca,
+                Secret = Slapd.Password,
+                Ldap = new() { BindDn = Slapd.Manager, UserBase = Slapd.Suffix, GroupBase = groupBase },
+            },
+            Slapd.Ops.ToUpperInvariant()
+        );
+}

@@ -1,0 +1,90 @@
+using Storage.Cluster;
+using Storage.Daemons.Logins;
+using Storage.Monitor.Logins;
+using Storage.Rpc.Admin;
+using Storage.S3;
+using Storage.S3.Iam;
+using Storage.S3.Protocol;
+using Storage.S3.Sts;
+using Storage.S3.Users;
+using Storage.Tests.Kit.Client;
+using Storage.Tests.Kit.Tools;
+using Xunit;
+
+namespace Storage.Services.Tests.Logins;
+
+/// <summary>Stands in for a monitor with one provider and one mapped group. S3's records are real.</summary>
+internal sealed class LoginWorld : ILoginHost
+{
+    private readonly MemoryObjectClient _cluster = new("s3.index", "s3.data");
+
+    public LoginWorld(LoginProvider provider, string group)
+    {
+        Settings.Providers.Add(new LoginProvider(provider) { Name = "corp", OutWithinSeconds = 300 });
+        Settings.Mappings.Add(new LoginMapping { Provider = "corp", Group = group });
+        People = new PersonLogins(this, Clock);
+        Throttle = new GuessThrottle(Clock);
+    }
+
+    public SteppedClock Clock { get; } = new();
+
+    public LoginSettings Settings { get; } = new();
+
+    public PersonLogins People { get; }
+
+    public GuessThrottle Throttle { get; }
+
+    public List<AuditEntry> Entries { get; } = [];
+
+    public List<Exception> Warnings { get; } = [];
+
+    public static async Task FailsAsync(LoginFailure failure, string words, Func<Task> login)
+    {
+        LoginFailedException refusal = await Assert.ThrowsAsync<LoginFailedException>(login);
+        Assert.Contains(words, refusal.Message, StringComparison.Ordinal);
+        Assert.Equal(failure, refusal.Failure);
+    }
+
+    public Task<Principal> AdmitAsync(LoginPerson person, CancellationToken cancellation) =>
+        Task.FromResult(LoginRules.PrincipalOf(person));
+
+    public Task<AccountLogins> OpenAccountsAsync(CancellationToken cancellation) =>
+        Task.FromResult(new AccountLogins(_cluster, new S3Options(), Clock));
+
+    public void Audit(AuditEntry entry) => Entries.Add(entry);
+
+    public void Warn(string what, Exception failure) => Warnings.Add(failure);
+
+    public Task<PersonSession> LogInAsync(string user, string password, CancellationToken cancellation = default) =>
+        People.LogInAsync("corp", user, password, Throttle.Begin(null), cancellation);
+
+    public Task TickAfterAsync(int seconds)
+    {
+        Clock.Pass(seconds);
+        People.Tick(default);
+        return People.Idle;
+    }
+
+    /// <summary>Maps a new account to the group, and gets a login's keys for it.</summary>
+    public async Task<LeasedKeys> GetKeysAsync(PersonSession session)
+    {
+        var user = await new UserStore(_cluster, new S3Options(), Clock).CreateAsync("acme", "", "", "", default);
+        var account = new MappedAccount { Name = "acme", CreatedUnixMs = user.CreatedUnixMilliseconds };
+        Settings.Mappings[0].Accounts.Add(account);
+        return await session.GetKeysAsync(account, default);
+    }
+
+    /// <summary>Whether a gateway that remembers nothing takes keys.</summary>
+    public async Task<bool> TakesAsync(LeasedKeys keys)
+    {
+        try
+        {
+            var iam = new IamService(_cluster, new S3Options(), Clock);
+            return await iam.Callers.FindSecretAsync(keys.AccessKey, keys.SessionToken, default) == keys.SecretKey;
+        }
+        catch (S3Exception)
+        {
+            return false;
+        }
+    }
+}
