@@ -35,7 +35,12 @@ public sealed class ProviderLoginTests(ClusterFixture cluster)
             await browser.SeeAsync("My buckets");
             await browser.PressAsync("Create", "annas-files", ("Name", "annas-files"));
             await page.GotoAsync("/my/bucket?bucket=annas-files");
-            var file = new FilePayload { Name = "plan.txt", MimeType = "text/plain", Buffer = "Hello"u8.ToArray() };
+            var file = new FilePayload
+            {
+                Name = "plan.txt",
+                MimeType = "text/plain",
+                Buffer = "Hello"u8.ToArray(),
+            };
             await page.Locator("#files").SetInputFilesAsync(file);
             await browser.FollowAsync("plan.txt");
             await browser.PressAsync("Share", "Anybody who has this link");

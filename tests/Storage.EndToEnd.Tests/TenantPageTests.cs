@@ -52,7 +52,12 @@ public sealed class TenantPageTests(ClusterFixture cluster)
     {
         IPage page = browser.Page;
         await page.WaitForLoadStateAsync();
-        var large = new FilePayload { Name = "large", MimeType = "video/mp4", Buffer = new byte[9 << 20] };
+        var large = new FilePayload
+        {
+            Name = "large",
+            MimeType = "video/mp4",
+            Buffer = new byte[9 << 20],
+        };
         new Random(1).NextBytes(large.Buffer);
 
         // The second part fails until the upload is cancelled, and once more in the next upload.

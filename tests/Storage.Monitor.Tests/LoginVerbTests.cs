@@ -56,9 +56,25 @@ public sealed class LoginVerbTests
     [Fact]
     public void AMappingFollowsItsPoolAndEndsWithItsNamespace()
     {
-        Do("PoolCreate", new PoolCreateRequest { Name = "vms", Application = "block", Confirmed = true });
+        Do(
+            "PoolCreate",
+            new PoolCreateRequest
+            {
+                Name = "vms",
+                Application = "block",
+                Confirmed = true,
+            }
+        );
         Do("LoginMap", Mapping("sso", "volumes rw pool=vms namespace=acme"));
-        Do("PoolSet", new PoolSetRequest { Name = "vms", Key = "name", Value = "fast" });
+        Do(
+            "PoolSet",
+            new PoolSetRequest
+            {
+                Name = "vms",
+                Key = "name",
+                Value = "fast",
+            }
+        );
         Assert.Equal("volumes rw pool=fast namespace=acme", RightsOf(Admit("sso", "1", "anna")));
         var pool = _core.Map.FindPool("fast")!;
         Do("NamespaceRetire", new NamespaceRetireRequest { PoolId = pool.Id, Namespace = "acme" });
@@ -90,7 +106,12 @@ public sealed class LoginVerbTests
         };
 
     private static LoginMapping Mapping(string provider, string allow) =>
-        new() { Provider = provider, Group = "staff", Allow = { allow } };
+        new()
+        {
+            Provider = provider,
+            Group = "staff",
+            Allow = { allow },
+        };
 
     private Principal Admit(string provider, string subject, string name)
     {

@@ -24,49 +24,55 @@ public sealed class InterruptedIdentityTests
 
     [Fact]
     public Task APolicyDeniesExactlyWhileItCountsAsAttached() =>
-        AtEachWriteAsync(async (world, mortal, fate) =>
-        {
-            RawClient user = await AccountWorld.NewUserAsync(world.Bob, "x");
-            RawClient owner = world.Bob with
+        AtEachWriteAsync(
+            async (world, mortal, fate) =>
             {
-                Gateway = new(mortal, world.World.Options, TimeProvider.System, world.Log),
-            };
-            bool isAttached = false;
-            foreach (string[] step in s_lifeOfPolicy)
-            {
-                if ((await owner.TryCallAsync("iam", step[0], step[1..])).Status != 200)
+                RawClient user = await AccountWorld.NewUserAsync(world.Bob, "x");
+                RawClient owner = world.Bob with
                 {
-                    // A step is one write, so it needs repeating only if that has not reached the cluster.
-                    Assert.True(mortal.IsReached && fate != Fate.Repeated, $"{step[0]} has failed: {fate}");
-                    owner = world.Later(world.Bob);
-                    if (fate == Fate.DiesBefore)
+                    Gateway = new(mortal, world.World.Options, TimeProvider.System, world.Log),
+                };
+                bool isAttached = false;
+                foreach (string[] step in s_lifeOfPolicy)
+                {
+                    if ((await owner.TryCallAsync("iam", step[0], step[1..])).Status != 200)
                     {
-                        await owner.CallAsync("iam", step[0], step[1..]);
+                        // A step is one write, so it needs repeating only if that has not reached the cluster.
+                        Assert.True(mortal.IsReached && fate != Fate.Repeated, $"{step[0]} has failed: {fate}");
+                        owner = world.Later(world.Bob);
+                        if (fate == Fate.DiesBefore)
+                        {
+                            await owner.CallAsync("iam", step[0], step[1..]);
+                        }
                     }
-                }
 
-                isAttached ^= step[0] is "AttachUserPolicy" or "DetachUserPolicy";
-                Assert.Equal(isAttached ? 403 : 200, await world.Later(user).StatusAsync("GET /box"));
-                WireAnswer policy = await world.Bob.TryCallAsync("iam", "GetPolicy", Named);
-                Assert.Equal(step[0] == "DeletePolicy" ? 404 : 200, policy.Status);
-                Assert.Equal(isAttached, policy.Status == 200 && RawClient.Find(policy, "AttachmentCount") == "1");
+                    isAttached ^= step[0] is "AttachUserPolicy" or "DetachUserPolicy";
+                    Assert.Equal(isAttached ? 403 : 200, await world.Later(user).StatusAsync("GET /box"));
+                    WireAnswer policy = await world.Bob.TryCallAsync("iam", "GetPolicy", Named);
+                    Assert.Equal(step[0] == "DeletePolicy" ? 404 : 200, policy.Status);
+                    Assert.Equal(isAttached, policy.Status == 200 && RawClient.Find(policy, "AttachmentCount") == "1");
+                }
             }
-        });
+        );
 
     [Fact]
     public Task AGivenKeyWorksForGoodAfterItsCallIsRepeated() =>
-        AtEachWriteAsync(async (world, mortal, fate) =>
-        {
-            var pair = new AccessKeyPair("given", MinioFiles.Secret);
-            var admin = new S3Admin(mortal, world.World.Options, TimeProvider.System);
-            Exception? failure = await Record.ExceptionAsync(() => admin.AddKeyAsync("bob", pair, default).AsTask());
-            Assert.Equal(mortal.IsReached && fate != Fate.Repeated, failure is not null);
-            await world.Admin.AddKeyAsync("bob", pair, default);
-            await world.World.CollectAllAsync();
-            await new RawClient(world.NewGateway(), pair.AccessKey, pair.SecretKey).DoAsync("GET /box");
-            WireAnswer keys = await world.Later(world.Bob).CallAsync("iam", "ListAccessKeys");
-            Assert.Equal(2, keys.Text.Split(">given<").Length);
-        });
+        AtEachWriteAsync(
+            async (world, mortal, fate) =>
+            {
+                var pair = new AccessKeyPair("given", MinioFiles.Secret);
+                var admin = new S3Admin(mortal, world.World.Options, TimeProvider.System);
+                Exception? failure = await Record.ExceptionAsync(() =>
+                    admin.AddKeyAsync("bob", pair, default).AsTask()
+                );
+                Assert.Equal(mortal.IsReached && fate != Fate.Repeated, failure is not null);
+                await world.Admin.AddKeyAsync("bob", pair, default);
+                await world.World.CollectAllAsync();
+                await new RawClient(world.NewGateway(), pair.AccessKey, pair.SecretKey).DoAsync("GET /box");
+                WireAnswer keys = await world.Later(world.Bob).CallAsync("iam", "ListAccessKeys");
+                Assert.Equal(2, keys.Text.Split(">given<").Length);
+            }
+        );
 
     private static async Task AtEachWriteAsync(Func<AccountWorld, MortalClient, Fate, Task> test)
     {

@@ -70,8 +70,11 @@ internal static class LoginAddCommands
             groupFilter,
             plain,
         };
-        return Complete(verb, "The server, with ldaps:// or ldap://.", "the password of --bind-dn", run =>
-            new LoginProvider
+        return Complete(
+            verb,
+            "The server, with ldaps:// or ldap://.",
+            "the password of --bind-dn",
+            run => new LoginProvider
             {
                 Ldap = new LdapSettings
                 {

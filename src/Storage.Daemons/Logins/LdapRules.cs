@@ -13,7 +13,7 @@ internal static class LdapRules
 
     /// <summary>The attributes that <see cref="IsDisabled"/> reads.</summary>
     public static IReadOnlyList<string> StateAttributes { get; } =
-        ["userAccountControl", "accountExpires", "nsAccountLock", "pwdAccountLockedTime"];
+    ["userAccountControl", "accountExpires", "nsAccountLock", "pwdAccountLockedTime"];
 
     /// <summary>The filter for a name as it was typed. Users of Windows type DOMAIN\name.</summary>
     public static string UserFilter(LdapSettings settings, string typed) =>

@@ -173,17 +173,14 @@ internal sealed class LoginVerbs(MapLeader leader, MapState state, Func<Provider
 
     // An edit gets a copy of the settings and the time, and returns a line for the cluster's log.
     private void AddEdit<TRequest>(AdminVerbs verbs, string method, Func<LoginSettings, TRequest, long, string> edit)
-        where TRequest : IMessage<TRequest>, new() =>
-        verbs.Change<TRequest>(method, (request, reply) =>
-            leader.Change(
+        where TRequest : IMessage<TRequest>, new() => verbs.Change<TRequest>(method, (request, reply) => leader.Change(
                 (draft, _) =>
                 {
                     LoginSettings settings = LoginRecords.Read(draft.Private.Records);
                     return Store(draft, settings, edit(settings, request, draft.UnixMilliseconds));
                 },
                 reply
-            )
-        );
+            ));
 
     private LoginSettings List()
     {

@@ -102,7 +102,12 @@ public sealed class LdapLoginTests
                 Url = url,
                 CaPem = ca,
                 Secret = Slapd.Password,
-                Ldap = new() { BindDn = Slapd.Manager, UserBase = Slapd.Suffix, GroupBase = groupBase },
+                Ldap = new()
+                {
+                    BindDn = Slapd.Manager,
+                    UserBase = Slapd.Suffix,
+                    GroupBase = groupBase,
+                },
             },
             Slapd.Ops.ToUpperInvariant()
         );

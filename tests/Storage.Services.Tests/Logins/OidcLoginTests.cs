@@ -31,7 +31,14 @@ public sealed class OidcLoginTests : IAsyncLifetime
     public OidcLoginTests()
     {
         _server = new LoopbackServer(request => _failure ?? Json(200, Answer(request)));
-        _world = new LoginWorld(new LoginProvider { Url = Issuer, Oidc = new() { ClientId = "storage" } }, "staff");
+        _world = new LoginWorld(
+            new LoginProvider
+            {
+                Url = Issuer,
+                Oidc = new() { ClientId = "storage" },
+            },
+            "staff"
+        );
         _challenge = NewChallenge();
         _claims = new JsonObject
         {
@@ -175,7 +182,12 @@ public sealed class OidcLoginTests : IAsyncLifetime
 
         if (request.Target != "/token")
         {
-            return new { issuer = Issuer, jwks_uri = Issuer + "keys", token_endpoint = Issuer + "token" };
+            return new
+            {
+                issuer = Issuer,
+                jwks_uri = Issuer + "keys",
+                token_endpoint = Issuer + "token",
+            };
         }
 
         // Each refresh token counts once.

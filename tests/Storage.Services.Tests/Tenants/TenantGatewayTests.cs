@@ -88,7 +88,8 @@ public sealed class TenantGatewayTests : IAsyncLifetime
     [InlineData("192.0.2.7", false, false)]
     public async Task PoliciesSeeTheBrowserAndNotTheMonitor(string address, bool isSecure, bool isAllowed)
     {
-        byte[] policy = """
+        byte[] policy =
+            """
             {"Version": "2012-10-17", "Statement": [
               {"Effect": "Deny", "Principal": "*", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::files",
                "Condition": {"NotIpAddress": {"aws:SourceIp": ["192.0.2.7/32", "127.0.0.1/32"]}}},

@@ -76,7 +76,10 @@ internal sealed class Slapd : IAsyncDisposable
 
             """
         );
-        using (TcpListener plain = new(IPAddress.Loopback, 0), secure = new(IPAddress.Loopback, 0))
+        using (
+            TcpListener plain = new(IPAddress.Loopback, 0),
+                secure = new(IPAddress.Loopback, 0)
+        )
         {
             plain.Start();
             secure.Start();
