@@ -34,11 +34,11 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
 
     /// <summary>Copies all entries that belong to keys. Notes of data stay where they are, and are worked off
     /// there.</summary>
-    internal async Task CopyAsync(string shard, CancellationToken cancellation)
+    internal async Task CopyAsync(string shard, CopyPace? pace, CancellationToken cancellation)
     {
         foreach (string kind in IndexNames.OfKeys)
         {
-            await CopyAsync(shard, Encoding.UTF8.GetBytes(kind), cancellation);
+            await CopyAsync(shard, Encoding.UTF8.GetBytes(kind), pace, cancellation);
         }
     }
 
@@ -67,7 +67,7 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
         return count;
     }
 
-    private async ValueTask CopyAsync(string shard, byte[] prefix, CancellationToken cancellation)
+    private async ValueTask CopyAsync(string shard, byte[] prefix, CopyPace? pace, CancellationToken cancellation)
     {
         byte[] from = [];
         OmapPage? page;
@@ -76,6 +76,10 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
             page = await pool.ListOmapAsync(shard, from, prefix, PageSize, cancellation);
             await WriteAsync(page?.Entries ?? [], cancellation);
             from = page?.NextKey() ?? [];
+            if (pace is not null && page is { More: true })
+            {
+                await pace.RestAsync(cancellation);
+            }
         } while (page is { More: true });
     }
 
@@ -143,7 +147,7 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
                 await WriteAsync([new(single, value)], cancellation);
             }
 
-            await CopyAsync(shard, [.. single, 0], cancellation);
+            await CopyAsync(shard, [.. single, 0], pace: null, cancellation);
         }
 
         // The note stays if the key has changed again. It also stays if this attempt was given up while it stalled:

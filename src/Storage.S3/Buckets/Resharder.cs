@@ -42,6 +42,9 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
     /// <summary>Is called when the copying of entries begins.</summary>
     internal Action? Begun { get; init; }
 
+    /// <summary>Whether the copy may take its time for the clients' sake. Without this it never rests.</summary>
+    internal Func<bool>? MayRest { get; init; }
+
     /// <summary>Makes one change of a bucket's index, if that needs one.</summary>
     /// <param name="name">The bucket's name.</param>
     /// <param name="cancellation">Gives up; the bucket keeps its index.</param>
@@ -144,7 +147,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         await Tasks.ForEachAsync(shards, ShardsAtOnce, shard => CreateAsync(bucket, shard, cancellation));
         await Tasks.ForEachAsync(attempt.Old, CopiesAtOnce, async shard =>
         {
-            await attempt.Copy.CopyAsync(shard, cancellation);
+            await attempt.Copy.CopyAsync(shard, MayRest is null ? null : new CopyPace(time, MayRest), cancellation);
             byte[] now = Encoding.UTF8.GetBytes(
                 time.GetUtcNow().ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture)
             );

@@ -223,7 +223,11 @@ internal sealed partial class GarbageCollector(
 
     private async ValueTask ReshardAsync(string name, HashSet<int> ranges, CancellationToken cancellation)
     {
-        var resharder = new Resharder(index, options, time) { Begun = () => LogResharding(logger, name) };
+        var resharder = new Resharder(index, options, time)
+        {
+            Begun = () => LogResharding(logger, name),
+            MayRest = () => !_urgency.WasRefused,
+        };
         try
         {
             for (int done = 0; done < MostReshardings && !_urgency.WasRefused; done++)
