@@ -6,9 +6,9 @@ import urllib.parse
 import urllib.request
 
 
-def log_in(address: str, user: str, password: str) -> urllib.request.OpenerDirector:
+def log_in(address: str, form: dict[str, str]) -> urllib.request.OpenerDirector:
     browser = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())
-    browser.open(f"{address}/login", urllib.parse.urlencode({"user": user, "password": password}).encode()).close()
+    browser.open(f"{address}/login", urllib.parse.urlencode(form).encode()).close()
     return browser
 
 

@@ -119,12 +119,18 @@ public sealed class TenantPageTests(ClusterFixture cluster)
         }
     }
 
-    private static async Task LogInAsync(Browser browser, string user, JsonElement password, string firstPage)
+    private static async Task LogInAsync(
+        Browser browser,
+        string user,
+        JsonElement password,
+        string firstPage,
+        bool isKey = false
+    )
     {
         await browser.Window.ClearCookiesAsync();
         await browser.Page.GotoAsync("/");
-        await browser.Page.Locator("[name=user]").FillAsync(user);
-        await browser.Page.Locator("[name=password]").FillAsync(password.GetString()!);
+        await browser.Page.Locator(isKey ? "[name=access-key]" : "[name=user]").FillAsync(user);
+        await browser.Page.Locator(isKey ? "[name=secret-key]" : "[name=password]").FillAsync(password.GetString()!);
         await browser.Page.Keyboard.PressAsync("Enter");
         await browser.SeeAsync(firstPage);
     }
@@ -133,7 +139,7 @@ public sealed class TenantPageTests(ClusterFixture cluster)
     {
         using JsonDocument made = await cluster.JsonAsync("s3", "user", "create", account);
         string key = made.RootElement.GetProperty("access_key").GetString()!;
-        await LogInAsync(browser, key, made.RootElement.GetProperty("secret_key"), "My buckets");
+        await LogInAsync(browser, key, made.RootElement.GetProperty("secret_key"), "My buckets", isKey: true);
     }
 
     private async Task UseVolumesAsync(Browser browser)

@@ -73,6 +73,7 @@ public sealed class LoginVerbTests
                 Name = "vms",
                 Key = "name",
                 Value = "fast",
+                Confirmed = true,
             }
         );
         Assert.Equal("volumes rw pool=fast namespace=acme", RightsOf(Admit("sso", "1", "anna")));

@@ -190,7 +190,9 @@ public sealed class MinioIdentityTests : IAsyncLifetime
         await ImportAsync();
         Assert.Equal("ann", await WhoMayAsync("GET /box/k"));
         _files["svcaccts"] = MinioFiles.Sample()["svcaccts"];
-        Assert.StartsWith("key heir: it stays inactive", (await ImportAsync()).Problems[0], StringComparison.Ordinal);
+        Assert.Single((await ImportAsync()).Problems, line =>
+            line.StartsWith("key heir: it stays inactive", StringComparison.Ordinal)
+        );
         Assert.Equal("ann reader", await WhoMayAsync("GET /box/k"));
     }
 
