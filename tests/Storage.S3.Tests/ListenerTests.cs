@@ -88,10 +88,11 @@ public sealed class ListenerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task ARemovalThatAPutHasOvertakenIsNotTold()
+    public async Task ARemovalThatAPutHasOvertakenIsToldOnlyToThoseWhoHearNoPuts()
     {
         await _accounts.PutAsync("k", "old");
         await using BucketListener listener = await BucketListener.StartAsync(Writer);
+        await using BucketListener other = await BucketListener.StartAsync(Writer, "events=s3%3AObjectRemoved%3A%2A");
         int races = 0;
         var client = new WatchedClient(World.Cluster)
         {
@@ -99,6 +100,7 @@ public sealed class ListenerTests : IAsyncLifetime
         };
         await Elsewhere(Writer, client).DoAsync("DELETE /box/k");
         await _accounts.PutAsync("end", "");
+        await ExpectAsync(other, "DeleteMarkerCreated k");
         await ExpectAsync(listener, "Put k", "Put end");
     }
 

@@ -23,6 +23,9 @@ internal sealed record ListenQuery(NotificationRule Rule, TimeSpan Ping)
     internal IEnumerable<string> Feeds =>
         Rule.Events.Select(name => s_reads.Contains(name) ? FeedMark.Reads : FeedMark.Changes).Distinct();
 
+    /// <summary>Whether it hears of new objects. If not, no event can stand in for a removal that is dropped.</summary>
+    internal bool HearsCreations => Rule.Events.Any(one => one.Contains(":ObjectCreated:", StringComparison.Ordinal));
+
     /// <summary>Reads a request's parameters.</summary>
     /// <exception cref="S3Exception">They ask for what is not served.</exception>
     internal static ListenQuery Of(S3Call call)

@@ -92,7 +92,11 @@ internal sealed class ListenRequests(ObjectStack stack, ICallerDirectory callers
                     throw new S3Exception(FeedCursor.EventsLost);
                 }
 
-                events = await OvertakenRemovals.DropAsync(stack.Index, bucket, events, call.Cancellation);
+                if (query.HearsCreations)
+                {
+                    events = await OvertakenRemovals.DropAsync(stack.Index, bucket, events, call.Cancellation);
+                }
+
                 await SendAsync(call, bucket, events);
                 lastPing = isPingDue ? stack.Time.GetTimestamp() : lastPing;
             }
