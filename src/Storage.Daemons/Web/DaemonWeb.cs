@@ -22,6 +22,10 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
 {
     private const int MostConnections = 256;
 
+    // Each tenant's browser keeps up to six connections, which must leave room for operators and scrapers.
+    private const int MostConnectionsOfMonitor = 4096;
+    private static readonly TimeSpan s_keepAliveOfMonitor = TimeSpan.FromSeconds(25);
+
     private readonly long _started = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
     private OnDemandServer? _server;
 
@@ -87,6 +91,12 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
         {
             kestrel.AddServerHeader = false;
             kestrel.Limits.MaxConcurrentConnections = MostConnections;
+            if (context.Name.StartsWith("mon.", StringComparison.Ordinal))
+            {
+                kestrel.Limits.MaxConcurrentConnections = MostConnectionsOfMonitor;
+                kestrel.Limits.KeepAliveTimeout = s_keepAliveOfMonitor;
+            }
+
             kestrel.Limits.MaxRequestBodySize = 64 << 10;
             kestrel.Listen((IPEndPoint)port.Socket.LocalEndPoint!, listen =>
             {

@@ -7,20 +7,24 @@ using Storage.Services;
 
 namespace Storage.Dashboard;
 
-/// <summary>Carries out users' changes in the monitor's process, and none before the cluster's log says who has asked
-/// for it. Whatever the work throws ends only that change.</summary>
+/// <summary>Carries out users' changes in the monitor's process, and no operator's before the cluster's log says who
+/// has asked for it. Whatever the work throws ends only that change.</summary>
 internal sealed class ChangeRunner(ClusterObserver view)
 {
     private const int MostKept = 100;
+    private const int MostKeptOfTenants = 1000;
     private const int LongestNote = 1000;
 
     private readonly ConcurrentQueue<ChangeRun> _runs = new();
+    private readonly ConcurrentQueue<ChangeRun> _tenantRuns = new(); // apart, so that they push out no operator's
 
     public WorkLimits Limits { get; } = new();
 
     // What a run has printed may be a secret, so it is hidden from a user who has lost the right to it.
     public ChangeRun? Find(string id, Visitor? user) =>
-        _runs.FirstOrDefault(run => run.Id == id && run.User.Name == user?.Name && user.May(run.Change, view.Map));
+        _runs
+            .Concat(_tenantRuns)
+            .FirstOrDefault(run => run.Id == id && run.User.Name == user?.Name && user.May(run.Change, view.Map));
 
     /// <summary>Starts a change; <see cref="ChangeRun.Ended"/> tells of its end.</summary>
     /// <param name="run">The change.</param>
@@ -49,10 +53,11 @@ internal sealed class ChangeRunner(ClusterObserver view)
         }
 
         run.Ended = Task.Run(() => RunAsync(run, work, slot), CancellationToken.None);
-        _runs.Enqueue(run);
-        if (_runs.Count > MostKept)
+        var (runs, most) = run.User.SeesCluster ? (_runs, MostKept) : (_tenantRuns, MostKeptOfTenants);
+        runs.Enqueue(run);
+        if (runs.Count > most)
         {
-            _runs.TryDequeue(out _);
+            runs.TryDequeue(out _);
         }
     }
 
@@ -73,9 +78,15 @@ internal sealed class ChangeRunner(ClusterObserver view)
         }
     }
 
-    /// <summary>Writes a line into the cluster's log, and waits until a majority of the monitors has it.</summary>
+    /// <summary>Writes a line into the cluster's log, and waits until a majority of the monitors has it. Tenants
+    /// could flood that log, so their changes go only into the audit log, which counts repeated failures.</summary>
     public async Task NoteAsync(Visitor user, string what, CancellationToken patience)
     {
+        if (!user.SeesCluster)
+        {
+            return;
+        }
+
         string line = string.Concat(
             $"{user.Name} in the dashboard: {what}"
                 .EnumerateRunes()
