@@ -1,4 +1,5 @@
 using System.Net;
+using System.Security.Authentication;
 using Microsoft.AspNetCore.Http;
 using Storage.Client;
 using Storage.Cluster;
@@ -25,21 +26,33 @@ internal sealed class ForwardedHeaders(IObjectClient client)
             return;
         }
 
+        (context.Connection.RemoteIpAddress, bool? isSecure) = Read(context, proxies);
+        if (isSecure is { } told)
+        {
+            context.Request.Scheme = told ? "https" : "http";
+            context.Features.Set(new ProxiedRequest());
+        }
+    }
+
+    /// <summary>The client's address, and whether it uses TLS if a trusted proxy tells that.</summary>
+    internal static (IPAddress? Address, bool? IsSecure) Read(HttpContext context, TrustedProxies? proxies)
+    {
+        IPAddress? address = context.Connection.RemoteIpAddress;
+        if (proxies is null || !proxies.Contains(address))
+        {
+            return (address, null);
+        }
+
         // Each proxy appends the address that called it. What stands left of the first stranger is that stranger's
         // word. An entry that is no address leaves the client unknown, and so in no range of a policy.
         string[] addresses = ValuesOf(context.Request, "X-Forwarded-For");
-        for (int i = addresses.Length - 1; i >= 0 && proxies.Contains(context.Connection.RemoteIpAddress); i--)
+        for (int i = addresses.Length - 1; i >= 0 && proxies.Contains(address); i--)
         {
-            context.Connection.RemoteIpAddress = IPEndPoint.TryParse(addresses[i], out IPEndPoint? sender)
-                ? sender.Address
-                : null;
+            address = IPEndPoint.TryParse(addresses[i], out IPEndPoint? sender) ? sender.Address : null;
         }
 
-        if (ValuesOf(context.Request, "X-Forwarded-Proto") is [.., var scheme])
-        {
-            context.Request.Scheme = scheme.Equals("https", StringComparison.OrdinalIgnoreCase) ? "https" : "http";
-            context.Features.Set(new ProxiedRequest());
-        }
+        string? scheme = ValuesOf(context.Request, "X-Forwarded-Proto").LastOrDefault();
+        return (address, scheme?.Equals("https", StringComparison.OrdinalIgnoreCase));
     }
 
     private static string[] ValuesOf(HttpRequest request, string header) =>
@@ -62,4 +75,5 @@ internal sealed class ForwardedHeaders(IObjectClient client)
 
 /// <summary>A feature of requests whose scheme a trusted proxy has told. The version of TLS towards the proxy says
 /// nothing about the client's.</summary>
-internal sealed class ProxiedRequest;
+/// <param name="Tls">The client's version, which only a dashboard tells.</param>
+internal sealed record ProxiedRequest(SslProtocols Tls = SslProtocols.None);

@@ -1,7 +1,7 @@
 // Uploads the files and folders that a tenant drops or chooses, and copies links and keys.
 const PART_BYTES = 8 << 20, MOST_PARTS = 10000, AT_ONCE = 3, MOST_FAILURES_SHOWN = 100;
 
-// The pauses between the attempts add up to more than the minute in which the monitor counts a tenant's requests.
+// The status 429 only says that it is not this tenant's turn, so it uses up no attempt.
 const MOST_ATTEMPTS = 10, LONGEST_PAUSE_MS = 15000, SILENCE_MS = 150000;
 const TRANSIENT = [0, 408, 429, 502, 503, 504];
 
@@ -42,14 +42,17 @@ function reasonOf(answer) {
   return isText ? answer.responseText.trim() : `the server answers ${answer.status}.`;
 }
 
-// Repeats a request while its failure may pass, and returns the answer's text.
+// Repeats a request while its failure may pass, and returns the answer's text. A signal breaks off data at once, and
+// other requests between their attempts. An error's "mayHaveArrived" says that an attempt's outcome is not known.
 async function send(address, body = new URLSearchParams(), signal, onProgress) {
-  for (let attempt = 1; ; attempt++) {
+  for (let attempt = 1, failures = 0; ; attempt++) {
     signal?.throwIfAborted();
-    const answer = await sendOnce(address, body, signal, onProgress);
+    const answer = await sendOnce(address, body, body instanceof Blob ? signal : null, onProgress);
     if (answer.status === 200) return answer.responseText.trim();
     signal?.throwIfAborted();
-    if (attempt === MOST_ATTEMPTS || !TRANSIENT.includes(answer.status)) throw new Error(reasonOf(answer));
+    if (!TRANSIENT.includes(answer.status) || (answer.status !== 429 && ++failures === MOST_ATTEMPTS)) {
+      throw Object.assign(new Error(reasonOf(answer)), { status: answer.status, mayHaveArrived: failures > 0 });
+    }
     await pause(Math.min(250 * 2 ** attempt, LONGEST_PAUSE_MS), signal);
   }
 }
@@ -61,6 +64,7 @@ class Upload {
 
   constructor(file, path) {
     Object.assign(this, { file, path, replaces: byId("replace").checked });
+    this.settings = { type: file.type, encryption: byId("encryption").value, "kms-key": byId("kms-key").value.trim() };
   }
 
   address(step, more = {}) {
@@ -72,12 +76,33 @@ class Upload {
     return `/my/upload${step}?${query}&${new URLSearchParams(more)}`;
   }
 
-  async run(signal, onProgress) {
-    const { size, type } = this.file;
-    if (size <= PART_BYTES) return send(this.address("", { type }), this.file, signal, onProgress);
+  // If an answer was lost, the next attempt finds the file that the first one has stored. The gateway itself
+  // recognizes a repeated completion of parts.
+  async sendWhole(signal, onProgress) {
+    try {
+      await send(this.address("", this.settings), this.file, signal, onProgress);
+    } catch (error) {
+      if (error.status !== 412 || !error.mayHaveArrived || !(await this.isStored(signal))) throw error;
+    }
+  }
 
-    // The beginning is not cancelled, because only its answer names the upload that has to be aborted.
-    this.id = await send(this.address("/begin", { type }));
+  async isStored(signal) {
+    const answer = await fetch(this.address("").replace("/my/upload", "/my/download"), { signal, cache: "no-store" });
+    if (!answer.ok) throw new Error("an answer was lost, and a file of this name exists. Check whether it is yours.");
+    if (Number(answer.headers.get("Content-Length") ?? this.file.size) !== this.file.size) {
+      await answer.body.cancel();
+      return false;
+    }
+    const stored = new Uint8Array(await answer.arrayBuffer()), own = new Uint8Array(await this.file.arrayBuffer());
+    return stored.length === own.length && stored.every((byte, at) => byte === own[at]);
+  }
+
+  async run(signal, onProgress) {
+    const { size } = this.file;
+    if (size <= PART_BYTES) return this.sendWhole(signal, onProgress);
+
+    // The beginning is not broken off, because only its answer names the upload that has to be aborted.
+    this.id = await send(this.address("/begin", this.settings), undefined, signal);
     const partBytes = Math.max(PART_BYTES, Math.ceil(size / MOST_PARTS)), tags = [];
     for (let at = 0; at < size; at += partBytes) {
       const address = this.address("/part", { part: tags.length + 1 });

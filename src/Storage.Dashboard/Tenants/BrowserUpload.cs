@@ -13,12 +13,15 @@ namespace Storage.Dashboard.Tenants;
 internal sealed class BrowserUpload(HttpContext call, TenantObject stored)
 {
     // S3's own limits.
-    private const long LargestBody = 5L << 30;
+    internal const long LargestBody = 5L << 30;
     private const int MostParts = 10_000;
 
     private bool Replaces => call.Request.Query.ContainsKey("replace");
 
     private (string, string)[] Condition => Replaces ? [] : [("If-None-Match", "*")];
+
+    private (string, string)[] Encryption =>
+        TenantObject.EncryptionHeaders(call.Request.Query["encryption"], call.Request.Query["kms-key"]);
 
     private (string, string) Upload => ("uploadId", Require("upload"));
 
@@ -31,7 +34,7 @@ internal sealed class BrowserUpload(HttpContext call, TenantObject stored)
 
     /// <summary>Stores a whole object.</summary>
     public Task PutAsync() =>
-        StreamAsync(stored.Request(HttpMethod.Put) with { Headers = [ContentType, .. Condition] });
+        StreamAsync(stored.Request(HttpMethod.Put) with { Headers = [ContentType, .. Encryption, .. Condition] });
 
     /// <summary>Begins an upload in parts, and answers with its id.</summary>
     public async Task BeginAsync()
@@ -42,7 +45,10 @@ internal sealed class BrowserUpload(HttpContext call, TenantObject stored)
             throw new StoreException("the object exists") { Status = StatusCodes.Status412PreconditionFailed };
         }
 
-        StoreRequest request = stored.Request(HttpMethod.Post, ("uploads", "")) with { Headers = [ContentType] };
+        StoreRequest request = stored.Request(HttpMethod.Post, ("uploads", "")) with
+        {
+            Headers = [ContentType, .. Encryption],
+        };
         StoreAnswer answer = await stored.SendAsync(request, call.RequestAborted);
         await DaemonWeb.AnswerAsync(call, 200, answer.ReadDocument().TextOf("UploadId"));
     }

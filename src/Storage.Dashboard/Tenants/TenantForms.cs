@@ -41,7 +41,8 @@ internal sealed class TenantForms(TenantVisit tenant)
     {
         string folder = $"{tenant.Visit["prefix"]}{tenant.FormField("name").TrimEnd('/')}/";
         var marker = new TenantObject(tenant.Bucket, folder);
-        await marker.SendAsync(marker.Request(HttpMethod.Put) with { Body = [] }, Aborted);
+        var headers = TenantObject.EncryptionHeaders(Call.Request.Form["encryption"], Call.Request.Form["kms-key"]);
+        await marker.SendAsync(marker.Request(HttpMethod.Put) with { Headers = headers, Body = [] }, Aborted);
         Call.Response.Redirect(tenant.ToFolder(folder));
     }
 
@@ -69,6 +70,11 @@ internal sealed class TenantForms(TenantVisit tenant)
         await change(Aborted);
         Call.Response.Redirect(tenant.ToObject("/my/object", tenant.Key));
     }
+
+    public Task DeleteVersionAsync() =>
+        ChangeObjectAsync(cancellation =>
+            tenant.Stored.DeleteListedAsync(tenant.FormField("modified"), tenant.FormField("size"), cancellation)
+        );
 
     public async Task ShareAsync()
     {

@@ -39,7 +39,7 @@ internal sealed class TenantSite(ClusterObserver view, ChangeRunner runner)
             call.Request.Path.Value is "/my/download" or "/my/preview" or "/my/upload" or "/my/upload/part";
         try
         {
-            using IDisposable slot = (isTransfer ? _transfers : _requests).Enter(tenant.Party);
+            using IDisposable slot = await EnterAsync(isTransfer ? _transfers : _requests, tenant);
             if (HttpMethods.IsPost(call.Request.Method))
             {
                 call.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = LargestForm;
@@ -63,6 +63,23 @@ internal sealed class TenantSite(ClusterObserver view, ChangeRunner runner)
                 Visit refused = visit with { Message = refusal.Text };
                 await PageRenderer.RenderAsync(refused, typeof(OwnProblem), refusal.Status);
             }
+        }
+    }
+
+    private static async Task<IDisposable> EnterAsync(TenantLimit limit, TenantVisit tenant)
+    {
+        HttpContext call = tenant.Visit.Call;
+        try
+        {
+            return limit.Enter(tenant.Party);
+        }
+        catch (TenantLimitException) when (HttpMethods.IsPut(call.Request.Method))
+        {
+            // A browser that cannot send its whole body reports a broken connection, and never sees the status 429.
+            var size = call.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>();
+            size.MaxRequestBodySize = BrowserUpload.LargestBody;
+            await call.Request.Body.CopyToAsync(Stream.Null, call.RequestAborted);
+            throw;
         }
     }
 
@@ -106,7 +123,7 @@ internal sealed class TenantSite(ClusterObserver view, ChangeRunner runner)
             ("POST", "/my/bucket/keep-versions") => forms.KeepVersionsAsync(),
             ("POST", "/my/bucket/create-folder") => forms.CreateFolderAsync(),
             ("POST", "/my/bucket/delete-files") => forms.DeleteFilesAsync(),
-            ("POST", "/my/object/delete") => forms.ChangeObjectAsync(tenant.Stored.DeleteAsync),
+            ("POST", "/my/object/delete") => forms.DeleteVersionAsync(),
             ("POST", "/my/object/restore") => forms.ChangeObjectAsync(tenant.Stored.RestoreAsync),
             ("POST", "/my/object/undelete") => forms.ChangeObjectAsync(tenant.Stored.UndeleteAsync),
             ("POST", "/my/object/share") => forms.ShareAsync(),

@@ -35,9 +35,10 @@ internal sealed class TenantVisit(Visit visit, GatewayFinder gateways)
         new(
             gateways,
             Login ?? throw new UnauthorizedAccessException("your login has no such S3 account. Log in with its key."),
-            new RelayedClient(visit.Call.Connection.RemoteIpAddress, visit.Call.Request.IsHttps),
+            RelayedClient.Of(visit.Call, KnownSettings.TrustedProxies.In(visit.View.Map)),
             KnownSettings.Region.In(visit.View.Map, "us-east-1"),
-            TimeProvider.System
+            TimeProvider.System,
+            visit.Call.Request.Headers.UserAgent.ToString()
         );
 
     public TenantAccount Account => new(Gateway);

@@ -187,7 +187,7 @@ internal sealed class RequestFacts(
                 ? "AWS"
                 : "AWS4-HMAC-SHA256",
             "s3:signatureage" when IsOfAccount && IsPresigned => AgeOfPresignedAddress(),
-            "s3:tlsversion" when request?.HttpContext.Features.Get<ProxiedRequest>() is null => TlsVersion(),
+            "s3:tlsversion" => TlsVersion(),
             "s3:delimiter" or "s3:max-keys" or "s3:prefix" => Query(name[3..]),
             "s3:versionid" => Query("versionId"),
             "s3:object-lock-mode" or "s3:object-lock-legal-hold" or RetainUntil => Header("x-amz-" + name[3..]),
@@ -214,7 +214,10 @@ internal sealed class RequestFacts(
 
     // Versions before 1.2 have obsolete names; they all count as the oldest.
     private string? TlsVersion() =>
-        request?.HttpContext.Features.Get<ITlsHandshakeFeature>()?.Protocol switch
+        (
+            request?.HttpContext.Features.Get<ProxiedRequest>()?.Tls
+            ?? request?.HttpContext.Features.Get<ITlsHandshakeFeature>()?.Protocol
+        ) switch
         {
             null or SslProtocols.None => null,
             >= SslProtocols.Tls13 => "1.3",

@@ -21,6 +21,9 @@ public sealed record ObjectLink(Uri Gateway, string Region, string Bucket, strin
     /// <summary>The object's version; null for whichever is the current one.</summary>
     public string? Version { get; init; }
 
+    /// <summary>Whether browsers save the object instead of showing it. The signature covers this.</summary>
+    public bool IsAttachment { get; init; }
+
     /// <summary>Makes the URL. It contains the access key, and nothing from which the secret key follows.</summary>
     public string Sign(AccessKeyPair keys, DateTimeOffset now) => Sign(keys, null, now);
 
@@ -37,6 +40,7 @@ public sealed record ObjectLink(Uri Gateway, string Region, string Bucket, strin
             + $"&X-Amz-Expires={(long)Lifetime.TotalSeconds}"
             + (sessionToken is null ? "" : $"&X-Amz-Security-Token={S3Uri.Encode(sessionToken, keepSlash: false)}")
             + "&X-Amz-SignedHeaders=host"
+            + (IsAttachment ? "&response-content-disposition=attachment" : "")
             + (Version is null ? "" : $"&versionId={S3Uri.Encode(Version, keepSlash: false)}");
         string request = $"GET\n{path}\n{query}\nhost:{Gateway.Authority}\n\nhost\nUNSIGNED-PAYLOAD";
         string hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(request)));

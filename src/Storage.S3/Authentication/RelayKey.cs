@@ -1,7 +1,10 @@
 using System.Net;
+using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Http;
 using Storage.Client;
 using Storage.S3.Backend;
 using Storage.S3.Encryption;
@@ -11,15 +14,25 @@ namespace Storage.S3.Authentication;
 /// <summary>The browser for which a dashboard sends a request.</summary>
 /// <param name="Address">Its IP address; null if that is not known.</param>
 /// <param name="IsSecure">Whether the request's whole way is protected.</param>
-public sealed record RelayedClient(IPAddress? Address, bool IsSecure);
+/// <param name="Tls">Its version of TLS; none if that is not known.</param>
+public sealed record RelayedClient(IPAddress? Address, bool IsSecure, SslProtocols Tls = SslProtocols.None)
+{
+    /// <summary>The sender of a request, as a gateway behind the same proxies would see it.</summary>
+    public static RelayedClient Of(HttpContext call, Storage.Cluster.TrustedProxies? proxies)
+    {
+        (IPAddress? address, bool? isSecure) = ForwardedHeaders.Read(call, proxies);
+        SslProtocols? tls = isSecure is null ? call.Features.Get<ITlsHandshakeFeature>()?.Protocol : null;
+        return new RelayedClient(address, isSecure ?? call.Request.IsHttps, tls ?? SslProtocols.None);
+    }
+}
 
 /// <summary>
 /// The key by which a dashboard and an S3 gateway know each other. Both derive it from a secret in the pool of indexes,
 /// which no tenant can read. The header <see cref="Header"/> has one of three values:
 /// <code>
-/// CHALLENGE             in OPTIONS: the dashboard asks for a proof
-/// HMAC                  in its answer: covers the challenge and the gateway's certificate
-/// ADDRESS SCHEME HMAC   in other requests: names the browser, and covers the header Authorization
+/// CHALLENGE                 in OPTIONS: the dashboard asks for a proof
+/// HMAC                      in its answer: covers the challenge and the gateway's certificate
+/// ADDRESS SCHEME TLS HMAC   in other requests: names the browser, and covers the header Authorization
 /// </code>
 /// </summary>
 public sealed class RelayKey
@@ -45,18 +58,19 @@ public sealed class RelayKey
     /// <summary>The header's value for one signed request. It is of no use for any other request.</summary>
     public string Vouch(RelayedClient client, string authorization)
     {
-        string claim = $"{client.Address?.ToString() ?? "-"} {(client.IsSecure ? "https" : "http")}";
+        string claim = $"{client.Address?.ToString() ?? "-"} {(client.IsSecure ? "https" : "http")} {client.Tls:D}";
         return $"{claim} {SignClaim(claim, authorization)}";
     }
 
     /// <summary>Reads what <see cref="Vouch"/> wrote; null if it was not made with this key for this request.</summary>
     internal RelayedClient? Check(string value, string authorization) =>
-        value.Split(' ', 3) is [var address, var scheme, var signature]
+        value.Split(' ', 4) is [var address, var scheme, var version, var signature]
+        && Enum.TryParse(version, out SslProtocols tls)
         && CryptographicOperations.FixedTimeEquals(
             Encoding.UTF8.GetBytes(signature),
-            Encoding.UTF8.GetBytes(SignClaim($"{address} {scheme}", authorization))
+            Encoding.UTF8.GetBytes(SignClaim($"{address} {scheme} {version}", authorization))
         )
-            ? new RelayedClient(IPAddress.TryParse(address, out IPAddress? known) ? known : null, scheme == "https")
+            ? new RelayedClient(IPAddress.TryParse(address, out IPAddress? known) ? known : null, scheme == "https", tls)
             : null;
 
     private string SignClaim(string claim, string authorization) => Sign($"client\n{claim}\n{authorization}");

@@ -30,7 +30,7 @@ internal sealed class RelayedRequests(ClusterSecret secret)
             ?? throw new S3Exception(S3Error.AccessDenied, $"Only the dashboard may send {RelayKey.Header}.");
         context.Connection.RemoteIpAddress = client.Address;
         context.Request.Scheme = client.IsSecure ? "https" : "http";
-        context.Features.Set(new ProxiedRequest());
+        context.Features.Set(client.IsSecure ? new ProxiedRequest(client.Tls) : new ProxiedRequest());
         return true;
     }
 }

@@ -1,10 +1,12 @@
 using System.Net;
+using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging.Abstractions;
+using Storage.Coding;
 using Storage.Dashboard;
 using Storage.Dashboard.Tenants;
 using Storage.S3;
@@ -170,23 +172,84 @@ public sealed class TenantGatewayTests : IAsyncLifetime
         Assert.Equal("application/octet-stream", call.Response.ContentType);
     }
 
+    [Theory]
+    [InlineData("s3:TlsVersion", "1.2")]
+    [InlineData("aws:UserAgent", "Browser/1.0 (X11; Linux)")]
+    public async Task PoliciesSeeTheBrowsersTlsAndProgram(string fact, string value)
+    {
+        await DenyPutsUnlessAsync(fact, value);
+        RelayedClient browser = _alice.Browser with { Tls = Enum.Parse<SslProtocols>("Tls12") };
+        _alice = _alice with { Browser = browser, UserAgent = "Browser/1.0 (X11; Linux)" };
+        await PutAsync("k", "text");
+    }
+
+    [Fact]
+    public async Task AnUploadCanAskForTheEncryptionThatAPolicyDemands()
+    {
+        await DenyPutsUnlessAsync("s3:x-amz-server-side-encryption", "AES256");
+        await PutAsync("k", "text", "&encryption=AES256&kms-key=");
+        await Assert.ThrowsAsync<OperatorException>(() => PutAsync("k", "text", "&encryption=AES256%0Aa:b"));
+    }
+
+    [Theory]
+    [InlineData("192.0.2.1", "192.0.2.7", false)]
+    [InlineData("192.0.2.2", "192.0.2.2", true)]
+    public void OnlyATrustedProxyNamesTheBrowser(string peer, string address, bool isSecure)
+    {
+        var call = new DefaultHttpContext { Request = { IsHttps = true } };
+        call.Connection.RemoteIpAddress = IPAddress.Parse(peer);
+        call.Request.Headers["X-Forwarded-For"] = "192.0.2.9, 192.0.2.7";
+        call.Request.Headers["X-Forwarded-Proto"] = "http";
+        var seen = RelayedClient.Of(call, Storage.Cluster.TrustedProxies.Parse("192.0.2.1"));
+        Assert.Equal(new RelayedClient(IPAddress.Parse(address), isSecure), seen);
+    }
+
+    [Fact]
+    public async Task TheVersionNullIsDeletedOnlyAsItWasListed()
+    {
+        byte[] off = "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>"u8.ToArray();
+        await Files.SendAsync(new(HttpMethod.Put, "") { Query = [("versioning", "")], Body = off }, default);
+        await PutAsync("k", "new");
+        var file = new TenantObject(Files, "k", "null");
+        BrowsedEntry row = Assert.Single((await file.ListVersionsAsync("", default)).Rows);
+        await Assert.ThrowsAsync<OperatorException>(() => file.DeleteListedAsync("2020-01-01T00:00:00Z", "3", default));
+        await Assert.ThrowsAsync<OperatorException>(() => file.DeleteListedAsync(row.Modified, "0", default));
+        await file.DeleteListedAsync(row.Modified, "3", default);
+        Assert.Null(await file.FindAsync(default));
+    }
+
     private static async Task<string> FetchAsync(TenantLink link)
     {
         using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
-        return await http.GetStringAsync(link.Address);
+        using HttpResponseMessage answer = await http.GetAsync(link.Address);
+        Assert.Equal("attachment", answer.Content.Headers.ContentDisposition?.DispositionType);
+        return await answer.Content.ReadAsStringAsync();
     }
 
     private Task<TenantLink> ShareAsync(TenantObject file) =>
         TenantLink.MakeAsync(file, new Uri($"http://{_addresses[0]}"), 604_800, default);
 
-    private async Task<TenantObject> PutAsync(string key, string text)
+    private async Task<TenantObject> PutAsync(string key, string text, string query = "")
     {
         using var body = new MemoryStream(Encoding.UTF8.GetBytes(text));
         var call = new DefaultHttpContext { Request = { Body = body, ContentLength = body.Length } };
-        call.Request.QueryString = new QueryString("?replace=1&type=text/javascript");
+        call.Request.QueryString = new QueryString("?replace=1&type=text/javascript" + query);
         var file = new TenantObject(Files, key);
         await new BrowserUpload(call, file).PutAsync();
         return file;
+    }
+
+    private async Task DenyPutsUnlessAsync(string fact, string value)
+    {
+        byte[] policy = Encoding.UTF8.GetBytes(
+            $$"""
+            {"Version": "2012-10-17", "Statement": [
+              {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::files/*",
+               "Condition": {"StringNotEquals": {"{{fact}}": "{{value}}"} } }]}
+            """
+        );
+        await Files.SendAsync(new(HttpMethod.Put, "") { Query = [("policy", "")], Body = policy }, default);
+        Assert.Null(await GatewayClient.IfAllowedAsync(PutAsync("k", "text")));
     }
 
     private async Task StartGatewayAsync(MemoryObjectClient cluster, string? certificate = null)

@@ -11,7 +11,8 @@ internal sealed record GatewayClient(
     IAccountLogin Login,
     RelayedClient Browser,
     string Region,
-    TimeProvider Time
+    TimeProvider Time,
+    string UserAgent = ""
 )
 {
     private static readonly RetryPolicy s_once = new(1, TimeSpan.FromSeconds(30), TimeSpan.Zero);
@@ -66,7 +67,7 @@ internal sealed record GatewayClient(
             // A policy that demands TLS is met only if the data crosses no network in plain text.
             bool isPrivate = gateway.Fingerprint.Length > 0 || gateway.Address.IsLoopback;
             RelayedClient client = Browser with { IsSecure = Browser.IsSecure && isPrivate };
-            using var http = new VouchingInvoker(Gateways.Connections, gateway.Key, client);
+            using var http = new VouchingInvoker(Gateways.Connections, gateway.Key, client, UserAgent);
             try
             {
                 return await use(new StoreClient(http, new(gateway.Address, bucket, Region), signer, s_once, Time));
@@ -82,8 +83,12 @@ internal sealed record GatewayClient(
         }
     }
 
-    private sealed class VouchingInvoker(HttpMessageHandler connections, RelayKey key, RelayedClient client)
-        : HttpMessageInvoker(connections, disposeHandler: false)
+    private sealed class VouchingInvoker(
+        HttpMessageHandler connections,
+        RelayKey key,
+        RelayedClient client,
+        string userAgent
+    ) : HttpMessageInvoker(connections, disposeHandler: false)
     {
         public override Task<HttpResponseMessage> SendAsync(
             HttpRequestMessage request,
@@ -92,6 +97,8 @@ internal sealed record GatewayClient(
         {
             string authorization = request.Headers.NonValidated["Authorization"].ToString();
             request.Headers.Add(RelayKey.Header, key.Vouch(client, authorization));
+            string printable = string.Concat(userAgent.Select(c => c is >= ' ' and <= '~' ? c : '?'));
+            request.Headers.TryAddWithoutValidation("User-Agent", printable);
             return base.SendAsync(request, cancellationToken);
         }
     }

@@ -46,6 +46,12 @@ internal sealed class TenantBucket(GatewayClient gateway, string name)
     public static (string Name, string Value)[] Optional(string key, string value) =>
         value.Length == 0 ? [] : [(key, value)];
 
+    /// <summary>A header with a visitor's text, or nothing if the text is empty.</summary>
+    public static (string Name, string Value)[] OptionalHeader(string key, string value) =>
+        value.Length <= 2048 && value.All(c => c is >= ' ' and <= '~')
+            ? Optional(key, value)
+            : throw new OperatorException($"{key} takes at most 2048 printable ASCII characters.");
+
     public Task<StoreAnswer> SendAsync(StoreRequest request, CancellationToken cancellation) =>
         gateway.SendAsync(Name, request, cancellation);
 

@@ -38,6 +38,7 @@ internal sealed record TenantLink(string Address, DateTimeOffset Expires, bool I
         var link = new ObjectLink(endpoint, gateway.Region, stored.Bucket.Name, stored.Key, lifetime)
         {
             Version = stored.Version.Length > 0 ? stored.Version : null,
+            IsAttachment = true, // cookies ignore ports, and the gateway may have the dashboard's host name
         };
         var signed = DateTimeOffset.FromUnixTimeSeconds(now);
         return new TenantLink(

@@ -30,6 +30,13 @@ internal sealed class TenantObject(TenantBucket bucket, string key, string versi
     /// <summary>Empty for the current version.</summary>
     public string Version => version;
 
+    /// <summary>The headers that ask for a new object's encryption; none leave it to the bucket.</summary>
+    public static (string Name, string Value)[] EncryptionHeaders(string? algorithm, string? kmsKey) =>
+        [
+            .. TenantBucket.OptionalHeader("x-amz-server-side-encryption", algorithm ?? ""),
+            .. TenantBucket.OptionalHeader("x-amz-server-side-encryption-aws-kms-key-id", kmsKey ?? ""),
+        ];
+
     public StoreRequest Request(HttpMethod method, params (string, string)[] query) =>
         new(method, Key) { Query = [.. query, .. TenantBucket.Optional("versionId", version)] };
 
@@ -71,6 +78,25 @@ internal sealed class TenantObject(TenantBucket bucket, string key, string versi
 
     public Task DeleteAsync(CancellationToken cancellation) => SendAsync(Request(HttpMethod.Delete), cancellation);
 
+    /// <summary>Deletes this version if it still has the time and the size that a listing has shown. The id
+    /// <c>null</c> passes to each object that is written while the bucket keeps no versions.</summary>
+    public async Task DeleteListedAsync(string modified, string size, CancellationToken cancellation)
+    {
+        (string, string)[] conditions =
+        [
+            .. TenantBucket.OptionalHeader("x-amz-if-match-last-modified-time", modified),
+            .. TenantBucket.OptionalHeader("x-amz-if-match-size", size),
+        ];
+        try
+        {
+            await SendAsync(Request(HttpMethod.Delete) with { Headers = conditions }, cancellation);
+        }
+        catch (StoreException e) when (e.Status == 412)
+        {
+            throw new OperatorException("this version was replaced meanwhile, so it stays. Load the page again.");
+        }
+    }
+
     /// <summary>Makes a copy of this version the current one.</summary>
     public async Task RestoreAsync(CancellationToken cancellation)
     {
@@ -99,7 +125,7 @@ internal sealed class TenantObject(TenantBucket bucket, string key, string versi
 
         foreach (BrowsedEntry marker in versions.Rows.TakeWhile(row => row.IsDeleted))
         {
-            await new TenantObject(bucket, Key, marker.Version).DeleteAsync(cancellation);
+            await new TenantObject(bucket, Key, marker.Version).DeleteListedAsync(marker.Modified, "0", cancellation);
         }
     }
 
