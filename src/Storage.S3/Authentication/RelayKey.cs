@@ -70,7 +70,7 @@ public sealed class RelayKey
             Encoding.UTF8.GetBytes(signature),
             Encoding.UTF8.GetBytes(SignClaim($"{address} {scheme} {version}", authorization))
         )
-            ? new RelayedClient(IPAddress.TryParse(address, out IPAddress? known) ? known : null, scheme == "https", tls)
+            ? new RelayedClient(IPAddress.TryParse(address, out IPAddress? ip) ? ip : null, scheme == "https", tls)
             : null;
 
     private string SignClaim(string claim, string authorization) => Sign($"client\n{claim}\n{authorization}");
