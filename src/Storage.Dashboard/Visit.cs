@@ -37,6 +37,9 @@ internal sealed record Visit(HttpContext Call, ClusterObserver View, Visitor? Us
     /// <summary>What has gone wrong, or what is to be confirmed.</summary>
     public string Message { get; init; } = "";
 
+    /// <summary>The directory that the login form was sent with; empty for this cluster.</summary>
+    public string? ChosenProvider { get; init; }
+
     /// <summary>This page's address, without what is meant for one look.</summary>
     public string Here => HereWith();
 

@@ -96,7 +96,10 @@ public sealed class ProviderLoginTests(ClusterFixture cluster)
                 await LogInLocallyAsync("guess", "is wrong");
             }
 
-            await LogInLocallyAsync($"{endpoints.RootElement.GetProperty("dashboard_password")}", "OSDs are up");
+            Assert.Empty(await browser.Page.GetByLabel("Account at").InputValueAsync());
+            await browser.Page.GotoAsync("/"); // which preselects the directory
+            await browser.LogInAsync("admin", $"{endpoints.RootElement.GetProperty("dashboard_password")}");
+            await browser.SeeAsync("OSDs are up");
         }
         finally
         {

@@ -1,3 +1,4 @@
+using System.Net;
 using Microsoft.AspNetCore.Http;
 using Storage.Cluster;
 using Storage.Daemons.Logins;
@@ -23,16 +24,25 @@ internal sealed class LoginRequests(ClusterObserver view, Logins logins, TimePro
 
     private readonly GuessThrottle _throttle = new(time);
 
+    /// <summary>Whether nobody on the network can read a request. Logins through providers need that.</summary>
+    public static bool IsPrivate(HttpContext call) =>
+        call.Request.IsHttps || (call.Connection.RemoteIpAddress is { } from && IPAddress.IsLoopback(from));
+
     /// <summary>Takes a password or an S3 key, and sends the browser on to a page.</summary>
     public async Task TakeFormAsync(Visit visit, IFormCollection form, string back)
     {
         (string user, string password, string provider) = (Field("user"), Field("password"), Field("provider"));
+        visit = visit with { ChosenProvider = form.ContainsKey("provider") ? provider : null };
+
+        // The form preselects a directory, which must not be sent a local user's password.
+        bool isLocal =
+            provider.Length == 0 || DashboardAccess.PrincipalOf(user, password).RightsIn(view.Map) is not null;
         bool isIn = await (
             form.ContainsKey("access-key")
                 ? TryAsync(visit, "key", guess => CheckKeyAsync(visit, Field("access-key"), Field("secret-key"), guess))
-            : provider.Length == 0 ? TryAsync(visit, "local", guess => CheckLocalAsync(visit, user, password, guess))
+            : isLocal ? TryAsync(visit, "local", guess => CheckLocalAsync(visit, user, password, guess))
             : TryAsync(visit, "ldap", async guess => new ProviderLogin(
-                await view.People.LogInAsync(provider, user, password, guess, visit.Call.RequestAborted)
+                await PeopleFor(visit.Call).LogInAsync(provider, user, password, guess, visit.Call.RequestAborted)
             ))
         );
         if (isIn)
@@ -51,10 +61,9 @@ internal sealed class LoginRequests(ClusterObserver view, Logins logins, TimePro
         string cookie = OidcChallenge.NewCookie(time.GetUtcNow());
         try
         {
-            string address = await view.People.BeginAsync(ChallengeOf(call, provider, cookie), call.RequestAborted);
-            CookieOptions options = ChallengeOptions(call);
-            options.MaxAge = OidcChallenge.Lifetime;
-            call.Response.Cookies.Append(ChallengeCookieOf(call), cookie, options);
+            string address = await PeopleFor(call)
+                .BeginAsync(ChallengeOf(call, provider, cookie), call.RequestAborted);
+            LoginCookie.Challenge.Set(call, cookie, OidcChallenge.Lifetime);
             call.Response.Redirect(address);
         }
         catch (LoginFailedException e)
@@ -67,10 +76,10 @@ internal sealed class LoginRequests(ClusterObserver view, Logins logins, TimePro
     public async Task TakeAnswerAsync(Visit visit, string provider)
     {
         HttpContext call = visit.Call;
-        OidcChallenge challenge = ChallengeOf(call, provider, call.Request.Cookies[ChallengeCookieOf(call)] ?? "");
+        OidcChallenge challenge = ChallengeOf(call, provider, LoginCookie.Challenge.Read(call));
         if (await TryAsync(visit, "oidc", FinishAsync))
         {
-            call.Response.Cookies.Delete(ChallengeCookieOf(call), ChallengeOptions(call));
+            LoginCookie.Challenge.Delete(call);
             call.Response.ContentType = "text/html; charset=utf-8";
             await call.Response.WriteAsync(ArrivalPage);
         }
@@ -78,25 +87,19 @@ internal sealed class LoginRequests(ClusterObserver view, Logins logins, TimePro
         async Task<BrowserLogin> FinishAsync(PasswordGuess guess)
         {
             guess.Require();
-            return new ProviderLogin(await view.People.FinishAsync(challenge, key => visit[key], call.RequestAborted));
+            PersonLogins people = PeopleFor(call);
+            return new ProviderLogin(await people.FinishAsync(challenge, key => visit[key], call.RequestAborted));
         }
     }
-
-    private static string ChallengeCookieOf(HttpContext call) => Logins.CookieOf(call) + "-challenge";
-
-    // Lax, because the browser has to bring it back from the provider's site.
-    private static CookieOptions ChallengeOptions(HttpContext call) =>
-        new()
-        {
-            HttpOnly = true,
-            Secure = call.Request.IsHttps,
-            SameSite = SameSiteMode.Lax,
-            Path = "/login",
-        };
 
     // Each provider has its own address, so that none is sent another's code (RFC 9700 §4.4.2).
     private static OidcChallenge ChallengeOf(HttpContext call, string provider, string cookie) =>
         new(provider, $"{call.Request.Scheme}://{call.Request.Host}/login/{provider}/callback", cookie);
+
+    private PersonLogins PeopleFor(HttpContext call) =>
+        IsPrivate(call)
+            ? view.People
+            : throw new LoginFailedException(LoginFailure.Refused, "to log in through a provider, use https://");
 
     // A local password has 120 random bits. So tries are delayed and never refused, and nobody can lock its user out.
     private async Task<BrowserLogin> CheckLocalAsync(Visit visit, string user, string password, PasswordGuess guess)
@@ -120,7 +123,7 @@ internal sealed class LoginRequests(ClusterObserver view, Logins logins, TimePro
         guess.At("key " + keys.AccessKey).Require();
         AccountLogins accounts = (await view.OpenDataAsync(visit.Patience)).Accounts;
         return await accounts.FindHolderAsync(keys.AccessKey, keys.SecretKey, visit.Patience) is { } holder
-            ? new AccessKeyLogin(holder, keys)
+            ? new AccessKeyLogin(holder, keys with { Expires = holder.Expires })
             : throw new LoginFailedException(LoginFailure.Refused, "the key or its secret is wrong, or not active");
     }
 

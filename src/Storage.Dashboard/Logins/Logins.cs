@@ -16,9 +16,6 @@ internal sealed class Logins(ClusterObserver view, TimeProvider time)
 
     private readonly ConcurrentDictionary<string, (BrowserLogin Login, DateTimeOffset Ends)> _sessions = new();
 
-    /// <summary>The name of the session's cookie. Browsers share cookies among the ports of a host.</summary>
-    public static string CookieOf(HttpContext call) => $"storage-{call.Connection.LocalPort}";
-
     /// <summary>Who has sent a request, by its cookie or else by its certificate; null for a stranger.</summary>
     public async Task<Visitor?> FindAsync(HttpContext call, CancellationToken cancellation)
     {
@@ -49,25 +46,16 @@ internal sealed class Logins(ClusterObserver view, TimeProvider time)
         KeepNewest(MostPerKind - 1, other => other.GetType() == login.GetType());
         string token = RandomNumberGenerator.GetHexString(64);
         _sessions[token] = (login, time.GetUtcNow() + PersonSession.Lifetime);
-        call.Response.Cookies.Append(
-            CookieOf(call),
-            token,
-            new CookieOptions
-            {
-                HttpOnly = true,
-                Secure = call.Request.IsHttps,
-                SameSite = SameSiteMode.Strict,
-            }
-        );
+        LoginCookie.Session.Set(call, token);
     }
 
     public void End(HttpContext call)
     {
-        Remove(TokenOf(call), "the person has logged out");
-        call.Response.Cookies.Delete(CookieOf(call));
+        Array.ForEach(LoginCookie.Session.ReadAll(call), token => Remove(token, "the person has logged out"));
+        LoginCookie.Session.Delete(call);
     }
 
-    private static string TokenOf(HttpContext call) => call.Request.Cookies[CookieOf(call)] ?? "";
+    private static string TokenOf(HttpContext call) => LoginCookie.Session.Read(call);
 
     private void KeepNewest(int most, Func<BrowserLogin, bool> counts)
     {
