@@ -91,6 +91,38 @@ public sealed class LoginVerbTests
         Assert.Equal(RefusalReason.NotAllowedNow, older.Admin("LoginProviderAdd", Adding("sso")).Refusal.Reason);
     }
 
+    [Fact]
+    public void RightsThatAProviderDropsComeBackToTheSameIdentity()
+    {
+        Principal anna = Admit("sso", "1", "anna") with { Since = _core.Map.Epoch };
+        Admit("sso", "1", "anna", "others");
+        Do("LoginMap", Mapping("sso", "admin"));
+        Assert.Equal($"volumes r pool={TrashMark.AliasOf(0)}", RightsOf(anna));
+        Admit("sso", "1", "anna");
+        Assert.Equal("admin", RightsOf(anna));
+    }
+
+    [Fact]
+    public void AConfirmationNeitherRevivesAnIdentityNorChangesALaterOne()
+    {
+        Principal anna = Admit("sso", "1", "anna");
+        uint epoch = _core.Map.Epoch.Value;
+        Do("AuthRemove", new AuthNameRequest { Name = anna.Name });
+        Assert.Null(RightsOf(Admit("sso", "1", "anna", known: epoch)));
+        Admit("sso", "1", "anna");
+        Assert.Equal("cluster r", RightsOf(Admit("sso", "1", "anna", "others", epoch)));
+    }
+
+    [Fact]
+    public void RemovingAProviderAlsoRemovesPeopleWithoutRights()
+    {
+        Admit("sso", "1", "anna");
+        Admit("sso", "1", "anna", "others");
+        Do("LoginProviderRemove", new LoginProviderRemoveRequest { Name = "sso" });
+        Assert.Empty(_core.Map.Security.Entities);
+        Assert.Empty(LoginRecords.ReadPeople(_core.State.Records));
+    }
+
     private static LoginProviderAddRequest Adding(string name, string url = "https://id.invalid") =>
         new()
         {
@@ -113,7 +145,7 @@ public sealed class LoginVerbTests
             Allow = { allow },
         };
 
-    private Principal Admit(string provider, string subject, string name)
+    private Principal Admit(string provider, string subject, string name, string group = "staff", uint known = 0)
     {
         var person = new LoginPerson
         {
@@ -121,10 +153,11 @@ public sealed class LoginVerbTests
             ProviderAddedUnixMs = LoginRecords.Read(_core.State.Records).FindProvider(provider)!.AddedUnixMs,
             Subject = subject,
             Name = name,
-            Groups = { "staff" },
+            Groups = { group },
+            KnownEpoch = known,
         };
         Do("LoginAdmit", person);
-        return LoginRules.PrincipalOf(LoginRecords.Find(_core.State.Records, person)!);
+        return LoginRules.PrincipalOf(LoginRecords.Find(_core.State.Records, person) ?? person);
     }
 
     private string? RightsOf(Principal who) => who.RightsIn(_core.Map)?.ToString();

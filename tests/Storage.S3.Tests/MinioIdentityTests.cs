@@ -217,6 +217,17 @@ public sealed class MinioIdentityTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task ALoginKnowsWhenItsKeyExpires()
+    {
+        DateTime end = DateTime.UtcNow.Date.AddDays(2);
+        Edit("svcaccts", "1970-01-01T00:00:00Z", $"{end:O}");
+        await ImportAsync();
+        var logins = new Sts.AccountLogins(_world.World.Cluster, _world.World.Options, TimeProvider.System);
+        Assert.Equal(end, (await logins.FindHolderAsync("heir", MinioFiles.Secret, default))!.Expires?.UtcDateTime);
+        Assert.Null((await logins.FindHolderAsync("ann", MinioFiles.Secret, default))!.Expires);
+    }
+
+    [Fact]
     public async Task AKeyThatExpiresCannotCallIam()
     {
         Edit("svcaccts", "1970-01-01T00:00:00Z", $"{DateTime.UtcNow.AddHours(1):O}");

@@ -10,7 +10,14 @@ internal interface ILoginHost
     /// <summary>The providers with their secrets, and the mappings. Nobody may change the message.</summary>
     LoginSettings Settings { get; }
 
-    /// <summary>Brings a person's identity into line with its groups, and returns it.</summary>
+    /// <summary>The people who have an identity, each with the present epoch as its known one.</summary>
+    IReadOnlyList<LoginPerson> ListPeople();
+
+    /// <summary>Whether an identity from <see cref="AdmitAsync"/> is gone, or is another one now.</summary>
+    bool IsWithdrawn(Principal who);
+
+    /// <summary>Brings a person's identity into line with its groups, and returns it with an epoch in which the map had
+    /// it. A person with only S3 accounts has no epoch.</summary>
     Task<Principal> AdmitAsync(LoginPerson person, CancellationToken cancellation);
 
     Task<AccountLogins> OpenAccountsAsync(CancellationToken cancellation);

@@ -19,7 +19,15 @@ internal sealed class LdapClient(LoginProvider provider, TimeProvider time) : Pr
 
     private static readonly string[] s_ids = ["objectGUID", "nsUniqueId", "entryUUID"];
     private static readonly string[] s_names = ["sAMAccountName", "uid"];
-    private static readonly string[] s_attributes = [.. s_ids, .. s_names, "memberOf", .. LdapRules.StateAttributes];
+    private static readonly string[] s_passwordTimes = ["pwdLastSet", "pwdChangedTime", "krbLastPwdChange"];
+    private static readonly string[] s_attributes =
+    [
+        .. s_ids,
+        .. s_names,
+        .. s_passwordTimes,
+        "memberOf",
+        .. LdapRules.StateAttributes,
+    ];
 
     private LdapSettings Settings => Provider.Ldap;
 
@@ -42,7 +50,8 @@ internal sealed class LdapClient(LoginProvider provider, TimeProvider time) : Pr
             throw LoginFailedException.WrongPassword(null);
         }
 
-        return await RunAsync(
+        SearchResultEntry proven = await RunAsync(
+            LoginSlots,
             connection =>
             {
                 SearchResultEntry? entry = Find(connection, name);
@@ -54,20 +63,46 @@ internal sealed class LdapClient(LoginProvider provider, TimeProvider time) : Pr
                     throw LoginFailedException.WrongPassword(null);
                 }
 
-                ProviderUser user = Describe(connection, entry, name);
                 return TryBind(connection, entry.DistinguishedName, password)
-                    ? user
-                    : throw LoginFailedException.WrongPassword($"{user.Name}@{Provider.Name}");
+                    ? entry
+                    : throw LoginFailedException.WrongPassword($"{NameOf(entry, name)}@{Provider.Name}");
             },
             cancellation
         );
+
+        // The first connection is now bound as the person, who may see other groups than confirmations do.
+        return await RunAsync(LoginSlots, connection => Describe(connection, proven, name), cancellation);
     }
 
-    // An entry that is not found may only have been renamed, which must not stop the person's schedules.
+    /// <summary>Looks a person up by its lasting id. One who is disabled or not found has no groups.</summary>
+    public Task<(bool IsDisabled, IReadOnlyList<string> Groups)> LookUpAsync(
+        LoginPerson person,
+        CancellationToken cancellation
+    )
+    {
+        return RunAsync(UpkeepSlots, LookUp, cancellation);
+
+        (bool IsDisabled, IReadOnlyList<string> Groups) LookUp(LdapConnection connection)
+        {
+            string filter = LdapRules.SubjectFilter(Settings, person.Subject);
+            if (Search(connection, Settings.UserBase, filter, s_attributes) is not [var entry])
+            {
+                return (false, []);
+            }
+
+            bool isDisabled = IsDisabled(entry);
+            return (isDisabled, isDisabled ? [] : Describe(connection, entry, person.Name).Groups);
+        }
+    }
+
+    // An entry that is not found may only have been renamed, so DirectoryReview decides about its rights.
     public override Task<IReadOnlyList<string>?> ConfirmAsync(ProviderUser user, CancellationToken cancellation) =>
         RunAsync<IReadOnlyList<string>?>(
+            UpkeepSlots,
             connection =>
-                Find(connection, user.Handle!) is { } entry && SubjectOf(entry) == user.Subject
+                Find(connection, user.Handle!) is { } entry
+                && SubjectOf(entry) == user.Subject
+                && PasswordTimeOf(entry) == user.PasswordTime
                     ? Describe(connection, entry, user.Handle!).Groups
                     : null,
             cancellation
@@ -75,6 +110,7 @@ internal sealed class LdapClient(LoginProvider provider, TimeProvider time) : Pr
 
     public override Task<string> TestAsync(string user, CancellationToken cancellation) =>
         RunAsync(
+            UpkeepSlots,
             connection =>
             {
                 foreach (string place in new[] { Settings.UserBase, Settings.GroupBase }.Where(dn => dn.Length > 0))
@@ -116,6 +152,12 @@ internal sealed class LdapClient(LoginProvider provider, TimeProvider time) : Pr
     private static IEnumerable<T> ValuesOf<T>(SearchResultEntry entry, params string[] attributes) =>
         attributes.SelectMany(name => entry.Attributes[name]?.GetValues(typeof(T)).Cast<T>() ?? []);
 
+    private static string NameOf(SearchResultEntry entry, string typed) =>
+        ValuesOf<string>(entry, s_names).FirstOrDefault(typed.Split('\\', 2)[^1]);
+
+    private static string PasswordTimeOf(SearchResultEntry entry) =>
+        string.Join(' ', ValuesOf<string>(entry, s_passwordTimes));
+
     // A name or a DN may be given to another person later.
     private static string SubjectOf(SearchResultEntry entry) =>
         Convert.ToHexString(
@@ -137,27 +179,31 @@ internal sealed class LdapClient(LoginProvider provider, TimeProvider time) : Pr
 
     private SearchResultEntry? Find(LdapConnection connection, string name) =>
         Search(connection, Settings.UserBase, LdapRules.UserFilter(Settings, name), s_attributes) is [var only]
-        && !LdapRules.IsDisabled(attribute => ValuesOf<string>(only, attribute).FirstOrDefault(), Time.GetUtcNow())
+        && !IsDisabled(only)
             ? only
             : null;
 
+    private bool IsDisabled(SearchResultEntry entry) =>
+        LdapRules.IsDisabled(attribute => ValuesOf<string>(entry, attribute).FirstOrDefault(), Time.GetUtcNow());
+
     private ProviderUser Describe(LdapConnection connection, SearchResultEntry entry, string typed)
     {
-        string name = ValuesOf<string>(entry, s_names).FirstOrDefault(typed.Split('\\', 2)[^1]);
+        string name = NameOf(entry, typed);
         string filter = LdapRules.GroupFilter(Settings, name, entry.DistinguishedName);
         IEnumerable<string> groups =
             Settings.GroupBase.Length == 0
                 ? ValuesOf<string>(entry, "memberOf")
                 : Search(connection, Settings.GroupBase, filter, [NoAttributes]).Select(one => one.DistinguishedName);
-        return new ProviderUser(SubjectOf(entry), name, [.. groups]) { Handle = typed };
+        return new(SubjectOf(entry), name, [.. groups]) { Handle = typed, PasswordTime = PasswordTimeOf(entry) };
     }
 
-    private Task<T> RunAsync<T>(Func<LdapConnection, T> work, CancellationToken cancellation)
+    private Task<T> RunAsync<T>(SemaphoreSlim slots, Func<LdapConnection, T> work, CancellationToken cancellation)
     {
         var server = new Uri(Provider.Url);
         bool isPlain =
             Settings.PlainText || (server is { Scheme: "ldap", IsLoopback: true } && Provider.CaPem.Length == 0);
         return CallAsync(
+            slots,
             token => LdapTunnel.RunAsync(server, isPlain ? null : NewTlsOptions(), Work, token),
             cancellation
         );

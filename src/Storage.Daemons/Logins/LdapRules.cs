@@ -19,6 +19,20 @@ internal static class LdapRules
     public static string UserFilter(LdapSettings settings, string typed) =>
         Fill(settings.UserFilter.Length > 0 ? settings.UserFilter : UsualUsers, typed.Split('\\', 2)[^1], "");
 
+    /// <summary>The filter for a lasting id under any name. The user filter's other conditions still apply.</summary>
+    public static string SubjectFilter(LdapSettings settings, string subject)
+    {
+        byte[] id = Convert.FromHexString(subject);
+        string attribute = id.Length switch
+        {
+            16 => "objectGUID",
+            35 => "nsUniqueId",
+            _ => "entryUUID",
+        };
+        string users = settings.UserFilter.Replace("{user}", "*", StringComparison.Ordinal);
+        return $"(&({attribute}={string.Concat(id.Select(b => $"\\{b:x2}"))}){users})";
+    }
+
     public static string GroupFilter(LdapSettings settings, string user, string dn) =>
         Fill(settings.GroupFilter.Length > 0 ? settings.GroupFilter : UsualGroups, user, dn);
 

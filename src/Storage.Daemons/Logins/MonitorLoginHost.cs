@@ -32,6 +32,15 @@ internal sealed class MonitorLoginHost(ClusterObserver view, MonitorDaemon daemo
         }
     }
 
+    public IReadOnlyList<LoginPerson> ListPeople()
+    {
+        uint epoch = view.Map.Epoch.Value;
+        IEnumerable<LoginPerson> stored = LoginRecords.ReadPeople(daemon.State.Records);
+        return [.. stored.Select(person => new LoginPerson(person) { KnownEpoch = epoch })];
+    }
+
+    public bool IsWithdrawn(Principal who) => who.Since != Epoch.None && who.RightsIn(view.Map) is null;
+
     public async Task<Principal> AdmitAsync(LoginPerson person, CancellationToken cancellation)
     {
         // A monitor that is cut off would not learn that a mapping was removed.
@@ -53,7 +62,10 @@ internal sealed class MonitorLoginHost(ClusterObserver view, MonitorDaemon daemo
             }
         }
 
-        return LoginRules.PrincipalOf(LoginRecords.Find(daemon.State.Records, person) ?? person);
+        LoginPerson? stored = LoginRecords.Find(daemon.State.Records, person);
+        Principal who = LoginRules.PrincipalOf(stored ?? person);
+        bool isFirst = person.KnownEpoch == 0 && (stored is not null || Settings.RightsOf(person) is not null);
+        return who with { Since = isFirst ? view.Map.Epoch : new Epoch(person.KnownEpoch) };
     }
 
     public async Task<AccountLogins> OpenAccountsAsync(CancellationToken cancellation) =>

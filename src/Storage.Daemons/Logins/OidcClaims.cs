@@ -33,6 +33,12 @@ internal sealed class OidcClaims
             _ => null,
         };
 
+    /// <summary>Whether a claim is true. Some providers send that as a text.</summary>
+    public bool IsTrue(string name) => Child(_root, name)?.ValueKind == JsonValueKind.True || this[name] == "true";
+
+    /// <summary>Whether there is only a reference in place of a claim (OpenID Connect Core 1.0 §5.6.2).</summary>
+    public bool IsElsewhere(string name) => Child(Child(_root, "_claim_names"), name) is not null;
+
     private static JsonElement? Child(JsonElement? parent, string name) =>
         parent is { ValueKind: JsonValueKind.Object } found && found.TryGetProperty(name, out JsonElement child)
             ? child

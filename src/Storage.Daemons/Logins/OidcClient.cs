@@ -16,10 +16,19 @@ namespace Storage.Daemons.Logins;
 /// with their refresh tokens (§12).</summary>
 internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : ProviderClient(provider, time)
 {
+    private const string ClientRefused = "it refuses the client; check its id, and whether its secret has expired";
+    private const int ClientTestSeconds = 300;
+    private const int RefusalKeptSeconds = 3600;
+
     private static readonly string[] s_usualScopes = ["profile", "email", "groups", "offline_access"];
 
     // Each test reads it again, and the monitor tests twice a minute.
     private volatile OpenIdConnectConfiguration? _metadata;
+
+    private long _nextClientTestUnixSeconds;
+    private long _refusedUntilUnixSeconds;
+
+    private long NowUnixSeconds => Time.GetUtcNow().ToUnixTimeSeconds();
 
     private string ClientId => Provider.Oidc.ClientId;
 
@@ -28,13 +37,12 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
     public override async Task<string> TestAsync(string user, CancellationToken cancellation) =>
         user.Length > 0
             ? throw Refuse("OpenID Connect cannot look a user up; leave --user out")
-            : $"it publishes {(await SendAsync(DiscoverAsync, cancellation)).SigningKeys.Count} signing key(s). "
-                + "Only a login tries the client's id and secret";
+            : await SendAsync(UpkeepSlots, TestClientAsync, cancellation);
 
     /// <summary>The address at which a browser logs in.</summary>
     public async Task<string> BeginAsync(OidcChallenge challenge, CancellationToken cancellation)
     {
-        OpenIdConnectConfiguration metadata = _metadata ?? await SendAsync(DiscoverAsync, cancellation);
+        OpenIdConnectConfiguration metadata = _metadata ?? await SendAsync(LoginSlots, DiscoverAsync, cancellation);
         IEnumerable<string> scopes =
             Provider.Oidc.Scopes.Count > 0 ? Provider.Oidc.Scopes : s_usualScopes.Intersect(metadata.ScopesSupported);
         byte[] hash = SHA256.HashData(Encoding.ASCII.GetBytes(challenge.Verifier));
@@ -51,6 +59,7 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
                 ["code_challenge"] = Base64UrlEncoder.Encode(hash),
                 ["code_challenge_method"] = "S256",
                 ["prompt"] = Provider.Oidc.AskConsent ? "consent" : null,
+                ["access_type"] = Provider.Oidc.AskConsent ? "offline" : null, // Google has no offline_access
             }
         );
     }
@@ -71,12 +80,16 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
             : query("code").Length == 0 ? $"the provider has refused ({string.Concat(query("error").Take(40))})"
             : null;
         return wrong is null
-            ? await SendAsync((http, token) => RedeemAsync(http, challenge, query("code"), token), cancellation)
+            ? await SendAsync(
+                LoginSlots,
+                (http, token) => RedeemAsync(http, challenge, query("code"), token),
+                cancellation
+            )
             : throw Refuse(wrong);
     }
 
     public override Task<IReadOnlyList<string>?> ConfirmAsync(ProviderUser user, CancellationToken cancellation) =>
-        SendAsync((http, token) => RefreshAsync(http, user, token), cancellation);
+        SendAsync(UpkeepSlots, (http, token) => RefreshAsync(http, user, token), cancellation);
 
     // The libraries throw the last three for documents that they cannot read.
     protected override bool IsProviderFault(Exception failure) =>
@@ -88,6 +101,47 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
                 or InvalidOperationException;
 
     private static LoginFailedException Refuse(string why) => new(LoginFailure.Refused, why);
+
+    private static bool RefusesClient(HttpStatusCode status, string body) =>
+        body.Contains("\"invalid_client\"", StringComparison.Ordinal)
+        || body.Contains("\"unauthorized_client\"", StringComparison.Ordinal)
+        || (status == HttpStatusCode.Unauthorized && !body.Contains("\"invalid_grant\"", StringComparison.Ordinal));
+
+    // Most providers check the client before the code, so a made-up code tries the secret. They log each such try, so
+    // it is rare. At the others, only a real login shows that the client is refused.
+    private async Task<string> TestClientAsync(HttpClient http, CancellationToken cancellation)
+    {
+        OpenIdConnectConfiguration metadata = await DiscoverAsync(http, cancellation);
+        if (NowUnixSeconds >= _nextClientTestUnixSeconds)
+        {
+            Dictionary<string, string> form = new() { ["grant_type"] = "authorization_code", ["code"] = "health-test" };
+            using HttpResponseMessage response = await PostGrantAsync(http, form, cancellation);
+            if (RefusesClient(response.StatusCode, await response.Content.ReadAsStringAsync(cancellation)))
+            {
+                throw new IOException(ClientRefused);
+            }
+
+            _nextClientTestUnixSeconds = NowUnixSeconds + ClientTestSeconds;
+        }
+
+        return NowUnixSeconds >= _refusedUntilUnixSeconds
+            ? $"it publishes {metadata.SigningKeys.Count} signing key(s), and has not refused the client"
+            : throw new IOException(ClientRefused);
+    }
+
+    private string[]? GroupsOf(OidcClaims? claims)
+    {
+        if (claims?.IsElsewhere(GroupsClaim) == true)
+        {
+            throw Refuse(
+                "you have too many groups for the provider's token. Ask an administrator to have it send only the "
+                    + "groups that are assigned to this application"
+            );
+        }
+
+        // Many providers let people type any address.
+        return GroupsClaim == "email" && claims?.IsTrue("email_verified") != true ? null : claims?.ListOf(GroupsClaim);
+    }
 
     private async Task<ProviderUser> RedeemAsync(
         HttpClient http,
@@ -112,10 +166,10 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
         }
 
         string subject = id["sub"] ?? throw Refuse("the token has no subject");
-        string[]? groups = id.ListOf(GroupsClaim);
+        string[]? groups = GroupsOf(id);
         OidcClaims? info =
             groups is null || id.Name is null ? await GetUserInfoAsync(http, tokens, subject, cancellation) : null;
-        return new ProviderUser(subject, id.Name ?? info?.Name ?? subject, groups ?? info?.ListOf(GroupsClaim) ?? [])
+        return new ProviderUser(subject, id.Name ?? info?.Name ?? subject, groups ?? GroupsOf(info) ?? [])
         {
             Handle = tokens["refresh_token"],
         };
@@ -141,8 +195,8 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
             return null;
         }
 
-        string[]? groups = id?.ListOf(GroupsClaim)
-            ?? (await GetUserInfoAsync(http, tokens, user.Subject, cancellation))?.ListOf(GroupsClaim);
+        string[]? groups = GroupsOf(id)
+            ?? GroupsOf(await GetUserInfoAsync(http, tokens, user.Subject, cancellation));
 
         // Providers leave an empty claim out. But without an ID token, a missing claim says nothing about the person.
         return groups is null && id is not null ? [] : groups;
@@ -176,8 +230,7 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
         return (claims["azp"] ?? ClientId) == ClientId ? claims : throw Refuse("the token is for another client");
     }
 
-    // Null if the provider refuses the code or the refresh token.
-    private async Task<OidcClaims?> GetTokensAsync(
+    private async Task<HttpResponseMessage> PostGrantAsync(
         HttpClient http,
         Dictionary<string, string> form,
         CancellationToken cancellation
@@ -201,15 +254,38 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
         }
 
         request.Content = new FormUrlEncodedContent(form);
-        using HttpResponseMessage response = await http.SendAsync(request, cancellation);
+        return await http.SendAsync(request, cancellation);
+    }
+
+    // Null if the provider refuses the code or the refresh token.
+    private async Task<OidcClaims?> GetTokensAsync(
+        HttpClient http,
+        Dictionary<string, string> form,
+        CancellationToken cancellation
+    )
+    {
+        using HttpResponseMessage response = await PostGrantAsync(http, form, cancellation);
         if (response.StatusCode is < HttpStatusCode.BadRequest or > HttpStatusCode.Forbidden)
         {
             response.EnsureSuccessStatusCode();
         }
 
-        var answer = new OidcClaims(await response.Content.ReadAsStringAsync(cancellation));
+        string body = await response.Content.ReadAsStringAsync(cancellation);
+        if (response.IsSuccessStatusCode)
+        {
+            _refusedUntilUnixSeconds = 0;
+        }
+        else if (RefusesClient(response.StatusCode, body))
+        {
+            _refusedUntilUnixSeconds = NowUnixSeconds + RefusalKeptSeconds;
+            throw new IOException(ClientRefused);
+        }
+
+        // Dex answers invalid_request to a refresh token that is revoked or superseded.
+        var answer = new OidcClaims(body);
         return response.IsSuccessStatusCode ? answer
             : answer["error"] == "invalid_grant" ? null
+            : answer["error"] == "invalid_request" && form.ContainsKey("refresh_token") ? null
             : throw new IOException($"it answers {answer["error"]}; check the client's id, secret and grant types");
     }
 
@@ -258,8 +334,13 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
             : throw new IOException($"its endpoint '{address}' is no https:// address");
 
     // A redirect could take the client's secret to another host.
-    private Task<T> SendAsync<T>(Func<HttpClient, CancellationToken, Task<T>> send, CancellationToken cancellation) =>
+    private Task<T> SendAsync<T>(
+        SemaphoreSlim slots,
+        Func<HttpClient, CancellationToken, Task<T>> send,
+        CancellationToken cancellation
+    ) =>
         CallAsync(
+            slots,
             async token =>
             {
                 var handler = new SocketsHttpHandler

@@ -91,6 +91,10 @@ public sealed class PersonLogins
         }
     }
 
+    /// <summary>Looks up the directories' people, whether they are logged in or not.</summary>
+    internal Task ReviewAsync(CancellationToken cancellation) =>
+        Task.WhenAll(Directories.Select(name => new DirectoryReview(_host, Clients).RunAsync(name, cancellation)));
+
     internal async Task TrimLeasesAsync(CancellationToken cancellation)
     {
         if (_host.Settings.Providers.Count > 0)
@@ -154,9 +158,7 @@ public sealed class PersonLogins
             Subject = user.Subject,
             Name = string.Concat(user.Name.EnumerateRunes().Take(LoginRules.LongestName / 2)),
         };
-        var withAll = new LoginPerson(person) { Groups = { groups } };
-        person.Groups.Add(_host.Settings.MappingsOf(withAll).Select(mapping => mapping.Group));
-        return person;
+        return _host.Settings.WithMappedGroups(person, groups);
     }
 
     // No failure may stop the other logins. The login and its leases then run out by themselves.
@@ -211,6 +213,7 @@ public sealed class PersonLogins
         }
 
         LoginPerson person = Describe(provider, session.User, groups);
+        person.KnownEpoch = session.Principal.Since.Value;
         session.Confirmation = new PersonConfirmation(person, await _host.AdmitAsync(person, cancellation), now);
     }
 }

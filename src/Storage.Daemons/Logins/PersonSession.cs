@@ -31,7 +31,7 @@ public sealed class PersonSession
     /// <summary>How long a login of any kind lasts at most.</summary>
     public static TimeSpan Lifetime { get; } = TimeSpan.FromHours(12);
 
-    /// <summary>The person's identity. The map knows it only if the person has capabilities.</summary>
+    /// <summary>The person's identity. The map knows it only if the person has or had capabilities.</summary>
     public Principal Principal => Confirmation.Principal;
 
     /// <summary>When the login and its keys end at the latest.</summary>
@@ -96,6 +96,7 @@ public sealed class PersonSession
         DateTimeOffset now = _time.GetUtcNow();
         string? reason =
             !_host.Settings.MappingsOf(Confirmation.Person).Any() ? "none of the person's groups is mapped"
+            : _host.IsWithdrawn(Principal) ? "the identity was withdrawn"
             : now >= Expires ? "the login has expired"
             : now >= ConfirmedUntil ? "the provider has not confirmed the login in time"
             : null;

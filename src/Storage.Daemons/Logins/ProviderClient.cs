@@ -18,6 +18,9 @@ internal sealed class ProviderUser(string subject, string name, IReadOnlyList<st
     /// <summary>What the provider is asked with again: a refresh token, or the name that was typed. Null if it cannot
     /// be asked.</summary>
     public string? Handle { get; set; }
+
+    /// <summary>When the password was last set, as a directory writes it; empty if it does not say.</summary>
+    public string PasswordTime { get; init; } = "";
 }
 
 /// <summary>Talks to one provider. Calls fail with <see cref="LoginFailedException"/>. Safe for concurrent use.
@@ -27,12 +30,17 @@ internal abstract class ProviderClient(LoginProvider provider, TimeProvider time
 {
     private const int MostCalls = 8;
     private const int PatienceSeconds = 8;
-
-    private readonly SemaphoreSlim _calls = new(MostCalls);
+    private const int QueueSeconds = 20;
 
     public LoginProvider Provider => provider;
 
     protected TimeProvider Time => time;
+
+    /// <summary>For the calls that a stranger can cause.</summary>
+    protected SemaphoreSlim LoginSlots { get; } = new(MostCalls);
+
+    /// <summary>For confirmations and tests, so that a flood of logins ends no login that exists.</summary>
+    protected SemaphoreSlim UpkeepSlots { get; } = new(MostCalls);
 
     /// <summary>Tries what can be tried without a person's password, and says what it has found.</summary>
     /// <param name="user">Somebody to look up, or empty.</param>
@@ -64,21 +72,22 @@ internal abstract class ProviderClient(LoginProvider provider, TimeProvider time
 
     /// <summary>Limits the time and the number of calls, so that a provider that hangs holds little of the monitor.
     /// </summary>
-    protected async Task<T> CallAsync<T>(Func<CancellationToken, Task<T>> call, CancellationToken cancellation)
+    protected async Task<T> CallAsync<T>(
+        SemaphoreSlim slots,
+        Func<CancellationToken, Task<T>> call,
+        CancellationToken cancellation
+    )
     {
+        if (!await slots.WaitAsync(TimeSpan.FromSeconds(QueueSeconds), cancellation))
+        {
+            throw new LoginFailedException(LoginFailure.Unavailable, "too many requests wait for its answers");
+        }
+
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(PatienceSeconds), time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, deadline.Token);
         try
         {
-            await _calls.WaitAsync(either.Token);
-            try
-            {
-                return await call(either.Token);
-            }
-            finally
-            {
-                _calls.Release();
-            }
+            return await call(either.Token);
         }
         catch (Exception e) when (e is OperationCanceledException or IOException || IsProviderFault(e))
         {
@@ -87,6 +96,10 @@ internal abstract class ProviderClient(LoginProvider provider, TimeProvider time
                 ? $"it does not answer within {PatienceSeconds} seconds"
                 : string.Concat(e.GetBaseException().Message.Where(c => !char.IsControl(c)).Take(300));
             throw new LoginFailedException(LoginFailure.Unavailable, reason, e);
+        }
+        finally
+        {
+            slots.Release();
         }
     }
 }

@@ -107,6 +107,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the delivery of messages", TimeSpan.FromSeconds(1), _courier.TickAsync),
             RepeatAsync("the upkeep of logins", TimeSpan.FromSeconds(1), KeepLoginsAsync),
             RepeatAsync("the test of login providers", TimeSpan.FromSeconds(30), People.Clients.ProbeAsync),
+            RepeatAsync("the review of directories' people", TimeSpan.FromMinutes(5), ReviewPeopleAsync),
             RepeatAsync("the removal of old logins' leases", TimeSpan.FromHours(1), People.TrimLeasesAsync),
             context.RunAuditAsync(ReportAsync, _ending.Token)
         );
@@ -240,6 +241,9 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             );
         }
     }
+
+    private Task ReviewPeopleAsync(CancellationToken cancellation) =>
+        daemon.IsLeader ? People.ReviewAsync(cancellation) : Task.CompletedTask;
 
     private Task KeepLoginsAsync(CancellationToken cancellation)
     {

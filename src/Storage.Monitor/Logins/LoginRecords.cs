@@ -9,7 +9,7 @@ namespace Storage.Monitor.Logins;
 /// Reads and writes the monitors' records of logins:
 /// <code>
 /// login/settings   = LoginSettings, with the providers' secrets
-/// login/person/KEY = LoginPerson, for each person who has capabilities
+/// login/person/KEY = LoginPerson, for each person who has or had capabilities
 /// </code>
 /// Such a person is also an identity in the map, so that services, jobs and schedules judge it like any other. Its
 /// capabilities change in the same Raft entry as the mappings do.
@@ -20,6 +20,14 @@ public static class LoginRecords
     public const string SettingsName = "login/settings";
 
     private const string People = "login/person/";
+
+    // A provider may drop a group by mistake, and a new identity would not own the old one's hosts and schedules. So
+    // the identity stays. It needs one capability, and no pool can have this name.
+    private static readonly Capability s_nothing = new(CapabilityKind.Volumes, Access.Read, TrashMark.AliasOf(0));
+
+    /// <summary>All people who have an identity.</summary>
+    public static IEnumerable<LoginPerson> ReadPeople(MonitorRecords records) =>
+        records.Under(People).Select(bytes => LoginPerson.Parser.ParseFrom(bytes));
 
     /// <summary>The providers with their secrets, and the mappings.</summary>
     public static LoginSettings Read(MonitorRecords records) =>
@@ -41,18 +49,39 @@ public static class LoginRecords
     /// <summary>Stores the settings, and gives each person the capabilities that follow from them.</summary>
     internal static void Write(MapDraft draft, LoginSettings settings)
     {
+        LoginSettings before = Read(draft.Private.Records);
         draft.Private.Set(SettingsName, settings.Providers.Count > 0 ? settings.ToByteArray() : null);
-        foreach (byte[] person in draft.Private.Records.Under(People))
+        foreach (LoginPerson person in ReadPeople(draft.Private.Records))
         {
-            UpdateIdentity(draft, settings, LoginPerson.Parser.ParseFrom(person));
+            Principal who = LoginRules.PrincipalOf(person);
+            if (settings.RightsOf(person) is { } rights)
+            {
+                UpdateIdentity(draft, who, rights);
+            }
+            else if (before.RightsOf(person) is not null)
+            {
+                Withdraw(draft, who.Name, who.Key);
+            }
         }
     }
 
-    /// <summary>Stores a person with its identity, or removes both if it has no capabilities.</summary>
+    /// <summary>Stores a person with its identity, which stays even if it has lost all capabilities.</summary>
     internal static void Admit(MapDraft draft, LoginSettings settings, LoginPerson person)
     {
         draft.Private.Set(People + LoginRules.PrincipalOf(person).Key, person.ToByteArray());
-        UpdateIdentity(draft, settings, person);
+        UpdateIdentity(draft, LoginRules.PrincipalOf(person), settings.RightsOf(person) ?? new([s_nothing]));
+    }
+
+    /// <summary>Withdraws the identities of a provider, and counts them. They are found by their names, because rebuilt
+    /// monitors have the identities without the records.</summary>
+    internal static int WithdrawAll(MapDraft draft, string provider)
+    {
+        Entity[] people =
+        [
+            .. draft.Security.Entities.Values.Where(e => e.Name.Contains($"@{provider}.", StringComparison.Ordinal)),
+        ];
+        Array.ForEach(people, one => Withdraw(draft, one.Name, one.Keys[0]));
+        return people.Length;
     }
 
     /// <summary>Removes the record of a person whose identity is withdrawn.</summary>
@@ -82,16 +111,16 @@ public static class LoginRecords
         }
     }
 
-    private static void UpdateIdentity(MapDraft draft, LoginSettings settings, LoginPerson person)
+    private static void Withdraw(MapDraft draft, string name, string key)
     {
-        Principal who = LoginRules.PrincipalOf(person);
+        Forget(draft, key);
+        draft.Security = draft.Security with { Entities = draft.Security.Entities.Remove(name) };
+    }
+
+    private static void UpdateIdentity(MapDraft draft, Principal who, Capabilities rights)
+    {
         Entity? known = draft.Security.Entities.GetValueOrDefault(who.Name);
-        if (settings.RightsOf(person) is not { } rights)
-        {
-            Forget(draft, who.Key);
-            draft.Security = draft.Security with { Entities = draft.Security.Entities.Remove(who.Name) };
-        }
-        else if (known is null || !known.Rights.Items.SequenceEqual(rights.Items))
+        if (known is null || !known.Rights.Items.SequenceEqual(rights.Items))
         {
             draft.Security = draft.Security.With(
                 new Entity(who.Name, rights, [who.Key]) { Created = known?.Created ?? draft.Epoch }

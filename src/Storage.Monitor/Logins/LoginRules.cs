@@ -35,6 +35,20 @@ public static class LoginRules
         return settings.Mappings.Where(mapping => mapping.Provider == provider.Name && groups.Contains(mapping.Group));
     }
 
+    /// <summary>A copy of a person that has only the mapped ones of the given groups.</summary>
+    public static LoginPerson WithMappedGroups(
+        this LoginSettings settings,
+        LoginPerson person,
+        IEnumerable<string> groups
+    )
+    {
+        LoginPerson copy = person.Clone();
+        copy.Groups.Clear();
+        var withAll = new LoginPerson(copy) { Groups = { groups } };
+        copy.Groups.Add(settings.MappingsOf(withAll).Select(mapping => mapping.Group));
+        return copy;
+    }
+
     /// <summary>A person's capabilities, as many as an identity can have; null for none.</summary>
     public static Capabilities? RightsOf(this LoginSettings settings, LoginPerson person)
     {

@@ -18,7 +18,9 @@ internal sealed class LoginVerbs(MapLeader leader, MapState state, Func<Provider
     public void AddTo(AdminVerbs verbs)
     {
         AddEdit<LoginProviderAddRequest>(verbs, "LoginProviderAdd", AddProvider);
-        AddEdit<LoginProviderRemoveRequest>(verbs, "LoginProviderRemove", (all, request, _) => Remove(all, request));
+        verbs.Change<LoginProviderRemoveRequest>("LoginProviderRemove", (request, reply) =>
+            leader.Change((draft, _) => Remove(draft, request), reply)
+        );
         AddEdit<LoginMapping>(verbs, "LoginMap", (all, request, _) => Map(all, request));
         AddEdit<LoginUnmapRequest>(verbs, "LoginUnmap", (all, request, _) => Unmap(all, request));
         verbs.Change<LoginPerson>("LoginAdmit", (person, reply) =>
@@ -72,15 +74,23 @@ internal sealed class LoginVerbs(MapLeader leader, MapState state, Func<Provider
         return $"login provider {provider.Name} changed";
     }
 
-    private static string Remove(LoginSettings settings, LoginProviderRemoveRequest request)
+    private static Verdict Remove(MapDraft draft, LoginProviderRemoveRequest request)
     {
+        string line = $"login provider {request.Name} removed, with its mappings and its people's identities";
+        LoginSettings settings = LoginRecords.Read(draft.Private.Records);
+        if (LoginRecords.WithdrawAll(draft, request.Name) > 0 && settings.FindProvider(request.Name) is null)
+        {
+            draft.Log(EventLevel.Info, draft.Author, line);
+            return Verdict.Drafted;
+        }
+
         settings.Providers.Remove(Find(settings, request.Name));
         foreach (LoginMapping mapping in settings.Mappings.Where(one => one.Provider == request.Name).ToArray())
         {
             settings.Mappings.Remove(mapping);
         }
 
-        return $"login provider {request.Name} removed, with its mappings and its people's identities";
+        return Store(draft, settings, line);
     }
 
     private static string Map(LoginSettings settings, LoginMapping request)
@@ -118,9 +128,15 @@ internal sealed class LoginVerbs(MapLeader leader, MapState state, Func<Provider
         }
 
         LoginPerson? known = LoginRecords.Find(records, told);
-        var person = new LoginPerson(told) { Name = (known ?? told).Name };
+        var person = new LoginPerson(told) { Name = (known ?? told).Name, KnownEpoch = 0 };
         string name = LoginRules.PrincipalOf(person).Name;
-        if (known is null && draft.Security.Entities.ContainsKey(name))
+        Entity? identity = draft.Security.Entities.GetValueOrDefault(name);
+        if (told.KnownEpoch != 0 && (identity is null || identity.Created.Value > told.KnownEpoch))
+        {
+            return Verdict.NoChange; // it was withdrawn while the provider was asked
+        }
+
+        if (known is null && identity is not null)
         {
             throw new RefusedException(RefusalReason.AlreadyExists, $"another person has the identity {name}");
         }
@@ -134,7 +150,7 @@ internal sealed class LoginVerbs(MapLeader leader, MapState state, Func<Provider
         }
 
         LoginRecords.Admit(draft, settings, person);
-        string outcome = settings.RightsOf(person) is { } rights ? $"has: {rights}" : "withdrawn";
+        string outcome = settings.RightsOf(person) is { } rights ? $"has: {rights}" : "has lost its rights";
         draft.Log(EventLevel.Info, draft.Author, $"identity {name} {outcome}");
         return Verdict.Drafted;
     }

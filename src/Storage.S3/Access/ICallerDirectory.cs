@@ -15,6 +15,9 @@ internal interface ICallerDirectory
     /// <exception cref="S3Exception">The token is invalid or has expired.</exception>
     ValueTask<string?> FindSecretAsync(string accessKey, string token, CancellationToken cancellation);
 
+    /// <summary>When a key expires; null if it does not, or is not known.</summary>
+    ValueTask<DateTimeOffset?> FindExpiryAsync(string accessKey, CancellationToken cancellation);
+
     /// <summary>Finds who has credentials that were checked; an empty key stands for an unsigned request.</summary>
     ValueTask<Caller> FindCallerAsync(string accessKey, string token, CancellationToken cancellation);
 

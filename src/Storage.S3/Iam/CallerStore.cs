@@ -48,6 +48,11 @@ internal sealed class CallerStore(
     public async ValueTask<string?> FindSecretAsync(string accessKey, string token, CancellationToken cancellation) =>
         (await FindAsync(accessKey, token, cancellation))?.Secret;
 
+    public async ValueTask<DateTimeOffset?> FindExpiryAsync(string accessKey, CancellationToken cancellation) =>
+        await FindAsync(accessKey, "", cancellation) is { EndsUnixSeconds: < long.MaxValue } known
+            ? DateTimeOffset.FromUnixTimeSeconds(known.EndsUnixSeconds)
+            : null;
+
     public async ValueTask<Caller> FindCallerAsync(string accessKey, string token, CancellationToken cancellation) =>
         accessKey.Length == 0
             ? Caller.Anonymous

@@ -12,7 +12,11 @@ namespace Storage.S3.Sts;
 /// <param name="Account">The account's full id.</param>
 /// <param name="Name">The account or its IAM user, as the audit log names it.</param>
 /// <param name="KeyCreatedUnixMilliseconds">Tells the key from a later one with the same text.</param>
-public sealed record AccessKeyHolder(string Account, string Name, long KeyCreatedUnixMilliseconds);
+public sealed record AccessKeyHolder(string Account, string Name, long KeyCreatedUnixMilliseconds)
+{
+    /// <summary>When the key ends; null for a lasting one.</summary>
+    public DateTimeOffset? Expires { get; init; }
+}
 
 /// <summary>Temporary credentials that count only while their lease is extended.</summary>
 public sealed record LeasedKeys(string AccessKey, string SecretKey, string SessionToken)
@@ -47,7 +51,10 @@ public sealed class AccountLogins(IObjectClient client, S3Options options, TimeP
         try
         {
             Caller caller = await _iam.Callers.FindCallerAsync(accessKey, "", cancellation);
-            return new AccessKeyHolder(caller.Account, caller.AuditName, caller.Source!.UnixMilliseconds);
+            return new AccessKeyHolder(caller.Account, caller.AuditName, caller.Source!.UnixMilliseconds)
+            {
+                Expires = await _iam.Callers.FindExpiryAsync(accessKey, cancellation),
+            };
         }
         catch (S3Exception refusal) when (refusal.Error.Status == 403)
         {

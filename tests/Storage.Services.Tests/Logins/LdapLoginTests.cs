@@ -57,6 +57,7 @@ public sealed class LdapLoginTests
     [TheoryWith("slapd", "ldapadd")]
     [InlineData($"dn: {Slapd.Anna}\nchangetype: delete")]
     [InlineData($"dn: {Slapd.Ops}\nchangetype: modify\ndelete: member\nmember: {Slapd.Anna}")]
+    [InlineData($"dn: {Slapd.Anna}\nchangetype: modify\nreplace: userPassword\nuserPassword: new")]
     public async Task ARemovalEndsTheLoginAfterAMinute(string change)
     {
         await using Slapd slapd = await Slapd.StartAsync();
@@ -68,6 +69,36 @@ public sealed class LdapLoginTests
         await slapd.ChangeAsync(change);
         await world.TickAfterAsync(60);
         Assert.True(session.HasEnded);
+    }
+
+    [FactWith("slapd", "ldapadd")]
+    public async Task TheReviewFollowsTheDirectoryButNotAWrongSearch()
+    {
+        const string Modify = $"dn: {Slapd.Anna}\nchangetype: modify\n";
+        await using Slapd slapd = await Slapd.StartAsync();
+        await slapd.ChangeAsync($"dn: {Slapd.Ops}\nchangetype: modify\nadd: member\nmember: cn=Ben,{Slapd.Suffix}");
+        LoginWorld world = At(slapd.Url);
+        await world.LogInAsync("anna", Slapd.Password);
+        await world.LogInAsync("ben", Slapd.Password);
+        foreach (string place in new[] { "o=missing", Slapd.Ops, Slapd.Suffix })
+        {
+            world.Settings.Providers[0].Ldap.UserBase = place;
+            await world.People.ReviewAsync(default);
+            Assert.Single(world.Stored["anna"].Groups);
+        }
+
+        Assert.Single(await AfterAsync(Modify + "replace: uid\nuid: renamed"));
+        Assert.Empty(await AfterAsync(Modify + "add: pwdAccountLockedTime\npwdAccountLockedTime: 000001010000Z"));
+        Assert.Single(await AfterAsync(Modify + "delete: pwdAccountLockedTime"));
+        Assert.Empty(await AfterAsync($"dn: {Slapd.Anna}\nchangetype: delete"));
+        Assert.Equal(2, world.Warnings.Count);
+
+        async Task<string[]> AfterAsync(string change)
+        {
+            await slapd.ChangeAsync(change);
+            await world.People.ReviewAsync(default);
+            return [.. world.Stored["anna"].Groups];
+        }
     }
 
     [FactWith("slapd")] // for its libldap

@@ -36,6 +36,9 @@ internal sealed class LoginWorld : ILoginHost
 
     public List<AuditEntry> Entries { get; } = [];
 
+    /// <summary>What was last admitted, by name.</summary>
+    public Dictionary<string, LoginPerson> Stored { get; } = [];
+
     public List<Exception> Warnings { get; } = [];
 
     public static async Task FailsAsync(LoginFailure failure, string words, Func<Task> login)
@@ -45,8 +48,15 @@ internal sealed class LoginWorld : ILoginHost
         Assert.Equal(failure, refusal.Failure);
     }
 
-    public Task<Principal> AdmitAsync(LoginPerson person, CancellationToken cancellation) =>
-        Task.FromResult(LoginRules.PrincipalOf(person));
+    public IReadOnlyList<LoginPerson> ListPeople() => [.. Stored.Values];
+
+    public bool IsWithdrawn(Principal who) => !Stored.Values.Any(person => LoginRules.PrincipalOf(person) == who);
+
+    public Task<Principal> AdmitAsync(LoginPerson person, CancellationToken cancellation)
+    {
+        Stored[person.Name] = person;
+        return Task.FromResult(LoginRules.PrincipalOf(person));
+    }
 
     public Task<AccountLogins> OpenAccountsAsync(CancellationToken cancellation) =>
         Task.FromResult(new AccountLogins(_cluster, new S3Options(), Clock));

@@ -26,11 +26,16 @@ public sealed class OidcLoginTests : IAsyncLifetime
     private readonly JsonObject _claims;
     private SigningCredentials? _signer = new(s_key, "RS256");
     private ServerAnswer? _failure;
+    private string _testError = "invalid_grant";
     private int? _refreshToken = 0;
 
     public OidcLoginTests()
     {
-        _server = new LoopbackServer(request => _failure ?? Json(200, Answer(request)));
+        _server = new LoopbackServer(request =>
+            Encoding.UTF8.GetString(request.Body).Contains("health-test", StringComparison.Ordinal)
+                ? Json(400, new { error = _testError })
+                : _failure ?? Json(200, Answer(request))
+        );
         _world = new LoginWorld(
             new LoginProvider
             {
@@ -67,6 +72,7 @@ public sealed class OidcLoginTests : IAsyncLifetime
     [InlineData("nonce", "\"\"", "nonce")]
     [InlineData("sub", "\"\"", "no subject")]
     [InlineData("groups", "[\"Staff\"]", "none of your groups")]
+    [InlineData("_claim_names", "{\"groups\":\"src1\"}", "too many groups")]
     public async Task ATokenWithAWrongClaimIsRefused(string claim, string json, string why)
     {
         _claims[claim] = JsonNode.Parse(json);
@@ -111,6 +117,8 @@ public sealed class OidcLoginTests : IAsyncLifetime
     [Theory]
     [InlineData("person", 60)]
     [InlineData("group", 60)]
+    [InlineData("token at Dex", 60)]
+    [InlineData("identity", 60)]
     [InlineData("mapping", 0)]
     [InlineData("provider", 0)]
     public async Task ARemovalEndsTheLoginAndItsKeys(string removed, int seconds)
@@ -122,6 +130,8 @@ public sealed class OidcLoginTests : IAsyncLifetime
         {
             "person" => () => _failure = Json(400, new { error = "invalid_grant" }),
             "group" => () => _claims.Remove("groups"),
+            "token at Dex" => () => _failure = Json(400, new { error = "invalid_request" }),
+            "identity" => _world.Stored.Clear,
             "mapping" => _world.Settings.Mappings.Clear,
             _ => _world.Settings.Providers.Clear,
         };
@@ -158,6 +168,35 @@ public sealed class OidcLoginTests : IAsyncLifetime
             await _world.People.Clients.ProbeAsync(default);
             Assert.Equal(problems, _world.People.Clients.Health.Problems.Count);
         }
+    }
+
+    [Fact]
+    public async Task ARefusedClientFailsTheTestWhetherATestOrALoginFindsIt()
+    {
+        _testError = "invalid_client";
+        Assert.False(await WorksAsync());
+        _testError = "invalid_grant";
+        Assert.True(await WorksAsync());
+
+        _failure = Json(401, new { error = "invalid_client" });
+        await FailsAsync(LoginFailure.Unavailable, "secret", LogInAsync);
+        _failure = null;
+        Assert.False(await WorksAsync());
+        await LogInAsync();
+        Assert.True(await WorksAsync());
+
+        async Task<bool> WorksAsync() =>
+            (await _world.People.Clients.TestAsync(new() { Name = "corp" }, default)).Works;
+    }
+
+    [Fact]
+    public async Task AnAddressIsAGroupOnlyIfItIsVerified()
+    {
+        _world.Settings.Providers[0].Oidc.GroupsClaim = "email";
+        _claims["email"] = "staff";
+        await FailsAsync(LoginFailure.Refused, "none of your groups", LogInAsync);
+        _claims["email_verified"] = true;
+        await LogInAsync();
     }
 
     private static ServerAnswer Json(int status, object body) => new(status, JsonSerializer.SerializeToUtf8Bytes(body));

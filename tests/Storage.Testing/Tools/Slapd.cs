@@ -64,6 +64,7 @@ internal sealed class Slapd : IAsyncDisposable
             modulepath /usr/lib/ldap
             moduleload back_mdb
             moduleload memberof
+            moduleload ppolicy
             allow bind_anon_dn
             TLSCertificateFile {CaFile}
             TLSCertificateKeyFile {_folder}/key.pem
@@ -73,6 +74,7 @@ internal sealed class Slapd : IAsyncDisposable
             rootdn {Manager}
             rootpw "{Password}"
             overlay memberof
+            overlay ppolicy
 
             """
         );
