@@ -195,8 +195,7 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
             return null;
         }
 
-        string[]? groups = GroupsOf(id)
-            ?? GroupsOf(await GetUserInfoAsync(http, tokens, user.Subject, cancellation));
+        string[]? groups = GroupsOf(id) ?? GroupsOf(await GetUserInfoAsync(http, tokens, user.Subject, cancellation));
 
         // Providers leave an empty claim out. But without an ID token, a missing claim says nothing about the person.
         return groups is null && id is not null ? [] : groups;

@@ -61,8 +61,7 @@ internal sealed class LoginRequests(ClusterObserver view, Logins logins, TimePro
         string cookie = OidcChallenge.NewCookie(time.GetUtcNow());
         try
         {
-            string address = await PeopleFor(call)
-                .BeginAsync(ChallengeOf(call, provider, cookie), call.RequestAborted);
+            string address = await PeopleFor(call).BeginAsync(ChallengeOf(call, provider, cookie), call.RequestAborted);
             LoginCookie.Challenge.Set(call, cookie, OidcChallenge.Lifetime);
             call.Response.Redirect(address);
         }
