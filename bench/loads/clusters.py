@@ -20,7 +20,9 @@ class Cluster(kit.Cluster):
         """With a network, one of NETWORKS, daemons talk over TCP as between machines."""
         self.own = data is None
         data = data or os.path.join(tempfile.mkdtemp(prefix="storage-bench-"), "cluster")
-        super().__init__(data, root, seconds=None)
+        self.installed = os.environ.get("STORAGE_PROGRAM") if str(root) == str(kit.ROOT) else None
+        program = os.path.abspath(self.installed) if self.installed else "cluster/storage"
+        super().__init__(data, root, program, seconds=None)
         self.binary = str(self.checkout / self.program)
         self.variables = {"STORAGE_UNIX_SOCKETS": "0"} if network else {}
         self.timings = {}
@@ -30,7 +32,8 @@ class Cluster(kit.Cluster):
             words += ["--single-process"] if args.single_process else []
             words += ["--gateways", str(gateways)] if gateways > 1 else []
             words += ["--osds", str(osds), *options] if osds else options
-            subprocess.run([self.checkout / "cluster/build"], check=True)
+            if not self.installed:
+                subprocess.run([self.checkout / "cluster/build"], check=True)
             start = time.time()
             try:
                 self.up(*words, variables=self.variables)
@@ -47,6 +50,11 @@ class Cluster(kit.Cluster):
         self.daemons = {d["name"]: d["pid"] for d in self.ask("daemons") if d.get("pid")}
         if len(set(self.daemons.values())) == 1:  # all of them in one process
             self.daemons = {"osd+all": next(iter(self.daemons.values()))}
+
+    def _on_data(self, program: str) -> list[str]:
+        if self.installed and program in ("cluster/up", "cluster/down"):
+            return [*super()._on_data(self.program), *program.split("/")]
+        return super()._on_data(program)
 
     def __enter__(self):
         return self

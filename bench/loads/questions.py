@@ -202,7 +202,8 @@ def put_rate(system: System, seconds: int) -> float:
 
 def command(system: Ours, _: int) -> Figures:
     """The program itself, without the script cluster/storage around it."""
-    words = [f"{system.root}/out/storage/storage", "--data", system.cluster.data, "volume", "ls"]
+    program = system.cluster.installed or f"{system.root}/out/storage/storage"
+    words = [program, "--data", system.cluster.data, "volume", "ls"]
     times = []
     for _ in range(7):
         start = time.monotonic()
