@@ -188,6 +188,7 @@ internal sealed partial class GarbageCollector(
         }
 
         ILookup<string, int> ranges = shards.ToLookup(IndexLayout.BucketIdOf, IndexLayout.GenerationOf);
+        long began = time.GetTimestamp();
         var feeds = new FeedKeeper(index, new BucketStore(index, options, time), time);
         foreach (BucketRecord bucket in remains.Living)
         {
@@ -196,7 +197,7 @@ internal sealed partial class GarbageCollector(
                 await TryAsync(bucket.Name, () => feeds.TrimAsync(bucket, mark, cancellation));
             }
 
-            await TryAsync(bucket.Name, () => ReshardAsync(bucket.Name, [.. ranges[bucket.Id]], cancellation));
+            await TryAsync(bucket.Name, () => ReshardAsync(bucket.Name, [.. ranges[bucket.Id]], began, cancellation));
         }
 
         var turns = new ShardTurns(index, "collector", time);
@@ -221,12 +222,19 @@ internal sealed partial class GarbageCollector(
         return removed;
     }
 
-    private async ValueTask ReshardAsync(string name, HashSet<int> ranges, CancellationToken cancellation)
+    private async ValueTask ReshardAsync(
+        string name,
+        HashSet<int> ranges,
+        long roundBegan,
+        CancellationToken cancellation
+    )
     {
         var resharder = new Resharder(index, options, time)
         {
             Begun = () => LogResharding(logger, name),
-            MayRest = () => !_urgency.WasRefused,
+
+            // The round removes its garbage only after the copies.
+            MayRest = () => !_urgency.IsUrgent && time.GetElapsedTime(roundBegan) < options.GarbageInterval / 2,
         };
         try
         {
