@@ -12,6 +12,7 @@ namespace Storage.Dashboard;
 internal sealed class Logins(ClusterObserver view, TimeProvider time)
 {
     private const int MostPerUser = 20;
+    private const int MostPerAccount = 500;
     private const int MostPerKind = 5000;
 
     private readonly ConcurrentDictionary<string, (BrowserLogin Login, DateTimeOffset Ends)> _sessions = new();
@@ -43,6 +44,12 @@ internal sealed class Logins(ClusterObserver view, TimeProvider time)
         // Each kind has its own limit, so that tenants' keys cannot push an administrator out.
         Remove(TokenOf(call), "the browser has logged in again");
         KeepNewest(MostPerUser - 1, other => other.Name == login.Name);
+        if (login is IAccountLogin own)
+        {
+            // An account makes its own users, whose logins must not push those of other accounts out.
+            KeepNewest(MostPerAccount - 1, other => (other as IAccountLogin)?.Account == own.Account);
+        }
+
         KeepNewest(MostPerKind - 1, other => other.GetType() == login.GetType());
         string token = RandomNumberGenerator.GetHexString(64);
         _sessions[token] = (login, time.GetUtcNow() + PersonSession.Lifetime);
