@@ -42,7 +42,7 @@ internal sealed class TenantForms(TenantVisit tenant)
         string folder = $"{tenant.Visit["prefix"]}{tenant.FormField("name").TrimEnd('/')}/";
         var marker = new TenantObject(tenant.Bucket, folder);
         var headers = TenantObject.EncryptionHeaders(Call.Request.Form["encryption"], Call.Request.Form["kms-key"]);
-        await marker.SendAsync(marker.Request(HttpMethod.Put) with { Headers = headers, Body = [] }, Aborted);
+        await marker.CreateEmptyAsync(headers, Aborted);
         Call.Response.Redirect(tenant.ToFolder(folder));
     }
 

@@ -47,6 +47,15 @@ public sealed class TenantGatewayTests : IAsyncLifetime
 
     public Task DisposeAsync() => Task.WhenAll(_servers.Select(server => server.DisposeAsync().AsTask()));
 
+    [Fact]
+    public async Task ANewFolderReplacesNoObjectOfItsName()
+    {
+        await (await PutAsync("full/", "data")).CreateEmptyAsync([], default);
+        await new TenantObject(Files, "new/").CreateEmptyAsync([], default);
+        Assert.Equal(4, (await new TenantObject(Files, "full/").FindAsync(default))?.Size);
+        Assert.Equal(0, (await new TenantObject(Files, "new/").FindAsync(default))?.Size);
+    }
+
     [Theory]
     [InlineData("..")]
     [InlineData("/a/../b//c")]

@@ -76,6 +76,20 @@ internal sealed class TenantObject(TenantBucket bucket, string key, string versi
         );
     }
 
+    /// <summary>Stores an empty object, unless the key has one: a key that ends with a slash may hold data.</summary>
+    public async Task CreateEmptyAsync((string, string)[] headers, CancellationToken cancellation)
+    {
+        StoreRequest request = Request(HttpMethod.Put) with { Headers = [.. headers, ("If-None-Match", "*")] };
+        try
+        {
+            await SendAsync(request with { Body = [] }, cancellation);
+        }
+        catch (StoreException e) when (e.Status == 412)
+        {
+            // It exists, which is all that was asked for.
+        }
+    }
+
     public Task DeleteAsync(CancellationToken cancellation) => SendAsync(Request(HttpMethod.Delete), cancellation);
 
     /// <summary>Deletes this version if it still has the time and the size that a listing has shown. The id
