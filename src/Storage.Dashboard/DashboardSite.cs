@@ -163,14 +163,7 @@ public sealed class DashboardSite
     }
 
     private static string BackOf(IFormCollection form) =>
-        form["back"].ToString() is var back
-        && back.Split('?')[0] is var path
-        && (s_pages.ContainsKey(path) || IsTenantPath(path))
-        && back.All(c => c is > ' ' and <= '~')
-            ? back
-            : "/";
-
-    private static bool IsTenantPath(string path) => path == "/my" || path.StartsWith("/my/", StringComparison.Ordinal);
+        ReturnAddress.Of(form, path => s_pages.ContainsKey(path) || TenantSite.Serves(path)) ?? "/";
 
     private static Task RedirectAsync(Visit visit, string path)
     {
@@ -206,7 +199,7 @@ public sealed class DashboardSite
                 typeof(Login),
                 request is ("GET", "/") ? 200 : 401
             ),
-            (_, { } path) when IsTenantPath(path) => _tenants.ServeAsync(visit),
+            (_, { } path) when TenantSite.Serves(path) => _tenants.ServeAsync(visit),
             ("GET", "/") when visit.User is not { SeesCluster: true } => RedirectAsync(visit, "/my"),
             _ when visit.User is not { SeesCluster: true } => throw new UnauthorizedAccessException(
                 "this needs the role viewer. Your own pages are at /my."

@@ -53,11 +53,8 @@ internal sealed class TenantChanges(ChangeRunner runner)
     }
 
     private static string BackOf(IFormCollection form) =>
-        form["back"].ToString() is var back
-        && back.Split('?')[0] is "/my" or "/my/volumes" or "/my/volume" or "/my/backups" or "/my/jobs"
-        && back.All(c => c is > ' ' and <= '~')
-            ? back
-            : "/my/volumes";
+        ReturnAddress.Of(form, path => path is "/my" or "/my/volumes" or "/my/volume" or "/my/backups" or "/my/jobs")
+        ?? "/my/volumes";
 
     // The work may outlast the request, and holds its slot until it ends.
     private async Task RunAsync(ChangeRun run, Button button, IDisposable slot, CancellationToken patience)

@@ -25,8 +25,10 @@ internal sealed class TenantSite(ClusterObserver view, ChangeRunner runner)
     );
 
     /// <summary>Whether a request is for these pages.</summary>
-    public static bool Serves(Visit visit) =>
-        visit.Call.Request.Path.StartsWithSegments("/my", StringComparison.Ordinal);
+    public static bool Serves(Visit visit) => Serves(visit.Call.Request.Path.Value ?? "");
+
+    /// <summary>Whether a path is one of these pages.</summary>
+    public static bool Serves(string path) => path == "/my" || path.StartsWith("/my/", StringComparison.Ordinal);
 
     /// <summary>Answers a request of a visitor who has logged in.</summary>
     public async Task ServeAsync(Visit visit)
