@@ -7,21 +7,24 @@ namespace Storage.Source.Tests;
 /// </summary>
 public sealed partial class HealthCodeTests
 {
-    private const string Declarations = "src/Storage.Cluster/Health/HealthCodes.cs";
-
     [Fact]
     public void NoHealthCodeIsABareString()
     {
-        HashSet<string> codes = [.. Literal().Matches(Repository.Read(Declarations)).Select(NameOf)];
+        string declarations = string.Concat(Repository.Files(".cs").Where(DeclaresCodes).Select(Repository.Read));
+        string[] codes = [.. Literal().Matches(declarations).Select(NameOf)];
+        Assert.Distinct(codes);
         Assert.Contains("OSD_DOWN", codes);
         Repository.ExpectNone(
             from file in Repository.Files(".cs", ".razor", ".js")
-            where file.StartsWith("src/", StringComparison.Ordinal) && file != Declarations
+            where file.StartsWith("src/", StringComparison.Ordinal) && !DeclaresCodes(file)
             from Match literal in Literal().Matches(Repository.Read(file))
             where codes.Contains(NameOf(literal)) || literal.Groups["compared"].Success
             select $"{file} has the string {NameOf(literal)}: use its declaration in HealthCodes"
         );
     }
+
+    private static bool DeclaresCodes(string file) =>
+        file.StartsWith("src/Storage.Cluster/Health/HealthCodes.", StringComparison.Ordinal);
 
     private static string NameOf(Match literal) => literal.Groups["name"].Value;
 

@@ -1,0 +1,80 @@
+namespace Storage.Cluster;
+
+#pragma warning disable CS1591 // each declaration has the code's meaning
+public static partial class HealthCodes
+{
+    private static readonly HealthCodeGroup s_gateways = new("Gateways, jobs and buckets");
+
+    public static HealthCode GatewayDown { get; } =
+        s_gateways.Warning(
+            "GATEWAY_DOWN",
+            """
+            A block gateway or an S3 gateway has not reported for six seconds. Clients that know only this gateway wait.
+            """,
+            "Run `storage node start` on its node. If the gateway is gone for good, run `storage gateway rm NAME`."
+        );
+
+    public static HealthCode PortalUnavailable { get; } =
+        s_gateways.Warning(
+            "PORTAL_UNAVAILABLE",
+            "A block gateway cannot listen for iSCSI or NVMe/TCP, usually because another program has the port.",
+            """
+            `ss -ltnp` names that program. End it, and the gateway takes the port by itself; or
+            [give the gateway another address](../operate/gateways.md#iscsi-and-nvmetcp). If the details name a
+            vhost socket, repair its folder and restart the gateway.
+            """
+        );
+
+    public static HealthCode PathsContended { get; } =
+        s_gateways.Warning(
+            "PATHS_CONTENDED",
+            "Hosts have used a disk through several gateways at once for half a minute, which makes it slow.",
+            """
+            `storage target show VOLUME` lists the hosts' paths. Repair broken ones, so that all hosts reach one
+            gateway, and let each host use only the [optimized path](../use/attach.md#paths-and-failover).
+            """
+        );
+
+    public static HealthCode JobFailed { get; } =
+        s_gateways.Warning(
+            "JOB_FAILED",
+            "A [job](../use/jobs.md) has failed while no command was waiting for it.",
+            """
+            `storage job info JOB` shows the error. Remove the cause and repeat the request. The warning ends after a
+            day, or with `storage job cancel JOB`.
+            """
+        );
+
+    public static HealthCode ScheduleMissed { get; } =
+        s_gateways.Warning(
+            "SCHEDULE_MISSED",
+            "A scheduled snapshot or backup is overdue or keeps failing.",
+            """
+            Gateways run the schedules, so check with `storage gateway ls` that one is up. `storage schedule ls` shows
+            what has failed.
+            """
+        );
+
+    public static HealthCode ProtectionLapsed { get; } =
+        s_gateways.Warning(
+            "PROTECTION_LAPSED",
+            """
+            A volume [has lost the schedule or mirror](../use/backups.md#is-every-volume-protected) that it, or a former
+            volume of its name, had.
+            """,
+            """
+            The details name the cause. Mend it, or create the schedule again with `--replace`. If the lapse is
+            intended, run `storage volume accept-lapse VOLUME`.
+            """
+        );
+
+    public static HealthCode BucketUncounted { get; } =
+        s_gateways.Warning(
+            "BUCKET_UNCOUNTED",
+            "A bucket has waited for 30 minutes to have its objects counted, which quotas and usage need.",
+            """
+            S3 gateways do the counting, so check that one runs, and read its log. `storage s3 bucket recount BUCKET`
+            counts the bucket now.
+            """
+        );
+}

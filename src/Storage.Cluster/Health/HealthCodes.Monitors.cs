@@ -1,0 +1,110 @@
+namespace Storage.Cluster;
+
+#pragma warning disable CS1591 // each declaration has the code's meaning
+public static partial class HealthCodes
+{
+    private static readonly HealthCodeGroup s_monitors = new("Monitors");
+
+    public static HealthCode MonDown { get; } =
+        s_monitors.Warning(
+            "MON_DOWN",
+            """
+            A monitor does not run, or cannot reach the others. The cluster works while more than half of the monitors
+            do.
+            """,
+            """
+            Run `storage node start` on the monitor's node, and `storage node check` to test the network. If the node or
+            its system disk is gone, see [A node is lost](../operate/lost-node.md).
+            """
+        );
+
+    public static HealthCode MonDiskSlow { get; } =
+        s_monitors.Warning(
+            "MON_DISK_SLOW",
+            """
+            A write to a monitor's disk has hung for 10 s, or all its synced writes take 100 ms and eight times as long
+            as another monitor's, or a second. The monitor leaves leadership and its clients to a sound one.
+            """,
+            """
+            Read the kernel's log on its host, and look for other users of that disk. The warning ends 30 s after its
+            cause. If the only monitor's disk hangs, clients go on, but the map cannot change.
+            """
+        );
+
+    public static HealthCode MonDiskFull { get; } =
+        s_monitors.Warning(
+            "MON_DISK_FULL",
+            """
+            A monitor's file system has less room than 16 MiB and two snapshots of its state. The monitor resigns as
+            for `MON_DISK_SLOW`, and waits if a write finds no room.
+            """,
+            "Make room, but delete nothing in the monitor's folder. The monitor then goes on by itself."
+        );
+
+    public static HealthCode MonStateOld { get; } =
+        s_monitors.Error(
+            "MON_STATE_OLD",
+            """
+            At least half of the running OSDs have maps that the monitors do not know, so the monitors run from older
+            copies of their folders. They refuse every change, and no OSD can come up.
+            """,
+            "See [A monitor's folder is old](../operate/lost-node.md#a-monitors-folder-is-old-or-damaged)."
+        );
+
+    public static HealthCode MonForked { get; } =
+        s_monitors.Error(
+            "MON_FORKED",
+            "A monitor has applied other changes than the leader, and is kept out of the quorum.",
+            """
+            Start all OSDs. If `MON_STATE_OLD` appears, follow that. Otherwise stop the monitor, and
+            [replace it](../operate/lost-node.md#a-monitors-folder-is-old-or-damaged).
+            """
+        );
+
+    public static HealthCode OsdMapForked { get; } =
+        s_monitors.Error(
+            "OSD_MAP_FORKED",
+            """
+            A few OSDs have followed other monitors than the rest, or were left out when the monitors were rebuilt. They
+            cannot join.
+            """,
+            "Stop them, and [replace their disks](../operate/nodes.md#disks)."
+        );
+
+    public static HealthCode MonTooFew { get; } =
+        s_monitors.Warning(
+            "MON_TOO_FEW",
+            "The cluster has three or more nodes, but fewer than three monitors, so it cannot spare any monitor.",
+            """
+            Give another node a monitor: run `storage auth caps node.NAME --allow monitor`, and then `storage join` on
+            that node.
+            """
+        );
+
+    public static HealthCode MonClockSkew { get; } =
+        s_monitors.Warning(
+            "MON_CLOCK_SKEW",
+            "A monitor's clock differs from the leading monitor's by more than 0.05 seconds.",
+            "Let all nodes follow the same time servers, for example with `chrony`."
+        );
+
+    public static HealthCode NotifyFailing { get; } =
+        s_monitors.Warning(
+            "NOTIFY_FAILING",
+            """
+            A [receiver](../operate/monitoring.md#notifications) or the syslog server has not taken a message in four
+            tries. The monitors keep the message, and go on trying.
+            """,
+            "The details say why. Repair the receiver, or change it with `storage notify add NAME --replace`."
+        );
+
+    public static HealthCode LoginProviderFailing { get; } =
+        s_monitors.Warning(
+            "LOGIN_PROVIDER_FAILING",
+            """
+            The leading monitor could not use a [login provider](../operate/logins.md) twice in a row. Its people cannot
+            log in, and their logins and temporary keys run out. Local users can still log in.
+            """,
+            "The details say why. Repair the provider or its settings, and check with `storage login test NAME`."
+        );
+}
