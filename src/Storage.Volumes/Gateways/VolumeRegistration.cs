@@ -257,7 +257,7 @@ public sealed class VolumeRegistration
 
                 if (dead.Count > 0)
                 {
-                    await ForgetAsync(dead);
+                    await _steps.RemoveOpenersAsync((_, one) => dead.Contains(one.Session), default);
                     if (Volume.Info.PathOwner != 0)
                     {
                         // The announced path may have been the earlier life's, and then is none any more.
@@ -280,22 +280,6 @@ public sealed class VolumeRegistration
         {
             // The volume is gone, or cannot be written to: the entries stay, and are taken for dead by who minds them.
         }
-    }
-
-    private async ValueTask ForgetAsync(HashSet<ulong> sessions)
-    {
-        VolumeHead head;
-        do
-        {
-            head = await _steps.ReadAsync(default);
-        } while (
-            !await _steps.TryReplaceOpenersAsync(
-                head,
-                head.Openers.Without(opener => sessions.Contains(opener.Session)),
-                enters: false,
-                default
-            )
-        );
     }
 
     private async Task WriteAsync()

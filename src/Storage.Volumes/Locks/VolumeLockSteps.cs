@@ -143,6 +143,25 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
         return Succeeded(result, "enter who uses");
     }
 
+    /// <summary>Removes the openers that a condition selects. If the list changes meanwhile, it reads the header again
+    /// and applies the condition again.</summary>
+    /// <exception cref="VolumeException">The volume is gone.</exception>
+    public async ValueTask RemoveOpenersAsync(
+        Func<VolumeHead, VolumeOpener, bool> leaves,
+        CancellationToken cancellation
+    )
+    {
+        while (true)
+        {
+            VolumeHead head = await ReadAsync(cancellation);
+            VolumeOpeners rest = head.Openers.Without(opener => leaves(head, opener));
+            if (await TryReplaceOpenersAsync(head, rest, enters: false, cancellation))
+            {
+                return;
+            }
+        }
+    }
+
     /// <summary>Forgets a command that no longer holds the lock.</summary>
     /// <exception cref="VolumeException">The volume is gone.</exception>
     public async ValueTask ForgetMaintenanceAsync(ulong owner, CancellationToken cancellation)

@@ -89,17 +89,11 @@ public sealed class OpenerCalls(VolumeStore store)
             return;
         }
 
-        var steps = new VolumeLockSteps(store.Client, volume);
-        for (bool isRemoved = false; !isRemoved; )
-        {
-            // The lock's holder may write until it is fenced, so snapshots have to know of it.
-            VolumeHead head = await steps.ReadAsync(cancellation);
-            VolumeOpeners rest = head.Openers.Without(one =>
-                dead.Contains(one.Session) && one.Gateway != head.Lock?.Holder
-            );
-            isRemoved = await steps.TryReplaceOpenersAsync(head, rest, enters: false, cancellation);
-        }
-
+        // The lock's holder may write until it is fenced, so snapshots have to know of it.
+        await new VolumeLockSteps(store.Client, volume).RemoveOpenersAsync(
+            (head, one) => dead.Contains(one.Session) && one.Gateway != head.Lock?.Holder,
+            cancellation
+        );
         await AskAsync(volume.Name, GatewayRequest.Leave, cancellation);
     }
 
