@@ -19,6 +19,8 @@ public sealed class VolumeSession : IDisposable
     private readonly VolumeMeter? _meter;
     private Action<VolumeSession>? _leave;
     private ClusterMap? _judgedBy;
+    private OtherWriters? _writers;
+    private bool _hasWritten;
     private Access _byRights = Access.All;
     private Access _byAttachments = Access.All;
 
@@ -109,6 +111,9 @@ public sealed class VolumeSession : IDisposable
     /// <summary>The protocol tells its client of a new size, so it need not reconnect for that.</summary>
     public bool FollowsResize { get; set; }
 
+    /// <summary>The client is a vhost-user guest, which enters itself in the <see cref="HypervisorRecord"/>.</summary>
+    public bool IsVhostGuest { get; set; }
+
     /// <summary>The open volume that the client has joined.</summary>
     internal OpenVolume Open => _open!;
 
@@ -166,7 +171,7 @@ public sealed class VolumeSession : IDisposable
         long offset,
         BufferSegment data,
         CancellationToken cancellation = default
-    ) => Allowed == Access.All ? Volume.WriteAsync(offset, data, cancellation) : NotPermitted;
+    ) => AdmitWrite() ? Volume.WriteAsync(offset, data, cancellation) : NotPermitted;
 
     /// <inheritdoc cref="Volume.ZeroAsync"/>
     public ValueTask<ResultCode> ZeroAsync(
@@ -174,11 +179,11 @@ public sealed class VolumeSession : IDisposable
         long length,
         bool keepAllocated = false,
         CancellationToken cancellation = default
-    ) => Allowed == Access.All ? Volume.ZeroAsync(offset, length, keepAllocated, cancellation) : NotPermitted;
+    ) => AdmitWrite() ? Volume.ZeroAsync(offset, length, keepAllocated, cancellation) : NotPermitted;
 
     /// <inheritdoc cref="Volume.DiscardAsync"/>
     public ValueTask<ResultCode> DiscardAsync(long offset, long length, CancellationToken cancellation = default) =>
-        Allowed == Access.All ? Volume.DiscardAsync(offset, length, cancellation) : NotPermitted;
+        AdmitWrite() ? Volume.DiscardAsync(offset, length, cancellation) : NotPermitted;
 
     /// <inheritdoc cref="ComparingVolume.CompareAndWriteAsync"/>
     internal ValueTask<(ResultCode Result, int Difference)> CompareAndWriteAsync(
@@ -187,7 +192,7 @@ public sealed class VolumeSession : IDisposable
         BufferSegment data,
         CancellationToken cancellation
     ) =>
-        Allowed == Access.All && Volume is ComparingVolume comparing
+        AdmitWrite() && Volume is ComparingVolume comparing
             ? comparing.CompareAndWriteAsync(offset, expected, data, cancellation)
             : new((ResultCode.NotPermitted, 0));
 
@@ -311,6 +316,7 @@ public sealed class VolumeSession : IDisposable
         if (_leave is { } leave)
         {
             _leave = null;
+            _writers?.Leave();
             _meter?.AddClients(-1);
             leave(this);
         }
@@ -360,6 +366,15 @@ public sealed class VolumeSession : IDisposable
             // hand their refusal to its guest as an I/O error.
             (Volume as UnlistedVolume)?.Release();
         }
+    }
+
+    private bool AdmitWrite() => Allowed == Access.All && (_hasWritten || AdmitFirstWrite());
+
+    private bool AdmitFirstWrite()
+    {
+        _hasWritten = true;
+        _writers = IsVhostGuest || HasEnded || _open is null ? null : OtherWriters.Join(_open.Volume);
+        return true;
     }
 
     private async Task FollowAsync(PendingEntry pending, UnlistedVolume unlisted)

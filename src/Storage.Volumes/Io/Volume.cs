@@ -140,6 +140,9 @@ public sealed partial class Volume : IVolume
     /// one.</summary>
     public VolumeLock? Lock { get; }
 
+    /// <summary>Null until a gateway's session writes by another protocol than vhost-user.</summary>
+    internal OtherWriters? OtherWriters { get; set; }
+
     /// <summary>What operations say of the volume's snapshots.</summary>
     internal SnapshotContext? Snapshots { get; private set; }
 
@@ -378,6 +381,10 @@ public sealed partial class Volume : IVolume
         else if (part.IsWrite && IsGathering)
         {
             _held.Add(part);
+        }
+        else if (part.IsWrite && Info.PackedGuestMarks is not null && OtherWriters is { MustEnter: true } writers)
+        {
+            writers.EnterBefore(part, _client);
         }
         else if (part.IsWrite && _marks is { } marks && !marks.Covers(index))
         {

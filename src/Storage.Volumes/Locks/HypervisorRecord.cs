@@ -7,7 +7,7 @@ namespace Storage.Volumes;
 
 /// <summary>
 /// Says which hypervisor was the last to begin writing to a volume by vhost-user. An earlier one may still hold
-/// unanswered writes, and must not put them over that one's data.
+/// unanswered writes, and must not put them over that one's data. <see cref="OtherWriters"/> count as a hypervisor.
 /// <code>
 /// in the header's omap  "hypervisor/newest": u64, little-endian;  "hypervisor/heir": the byte 1, or missing
 /// </code>
@@ -34,7 +34,7 @@ public readonly record struct HypervisorRecord(ulong Newest, bool HasHadHeir)
     }
 
     /// <summary>Stores it, also in a full pool. A stored <see cref="HasHadHeir"/> stays.</summary>
-    public async ValueTask<ResultCode> WriteAsync(IObjectClient client, VolumeInfo volume)
+    public async ValueTask<ResultCode> WriteAsync(IObjectClient client, VolumeInfo volume, ulong lockOwner = 0)
     {
         var changes = new RecordChanges();
         changes.Operation.Add(OperationCode.AssertExists);
@@ -43,7 +43,7 @@ public readonly record struct HypervisorRecord(ulong Newest, bool HasHadHeir)
             volume.PoolId,
             volume.HeaderObject,
             (HasHadHeir ? changes.Set(HeirKey, [1]) : changes).Operation,
-            new OperationContext(EvenIfFull: true) { IsRepeatable = true }
+            new OperationContext(EvenIfFull: true, LockOwner: lockOwner) { IsRepeatable = true }
         );
         return result.Result;
     }

@@ -92,6 +92,9 @@ public sealed record VolumeInfo(
     /// <summary>The attribute of <see cref="BusyHosts"/>; null if it has none.</summary>
     internal byte[]? PackedBusyHosts { get; init; }
 
+    /// <summary>The attribute of <see cref="GuestMarks"/>; null if it has none.</summary>
+    internal byte[]? PackedGuestMarks { get; init; }
+
     /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
     internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;
 

@@ -347,6 +347,7 @@ public sealed class VolumeImport(VolumeStore store)
         // The record goes first: it counts only beside the mark, and the mark must never stand beside an older record.
         await record.WriteAsync(store, volume, cancellation);
         await ChangeAsync(volume, now => now with { State = new VolumeState.Importing(now.Maker) }, cancellation);
+        await GuestMarks.RaiseGenerationAsync(store, volume.Info, volume.Maintenance, cancellation);
         await store.Barriers.MakeAllLookAsync(volume, cancellation);
         await store.RefreshAsync(volume, cancellation);
     }

@@ -183,6 +183,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
     )
     {
         VolumeSnapshot snapshot = marked.Snapshots.Find(wanted)!;
+        await GuestMarks.RaiseGenerationAsync(store, marked, volume.Maintenance, cancellation);
         await store.Barriers.MakeAllLookAsync(volume, cancellation);
         await store.Objects.ForEachObjectAsync(
             volume,

@@ -73,7 +73,7 @@ public sealed class VhostMigrationTests : IDisposable
         Until(() =>
         {
             older.Rings[0].Load(0, 512);
-            return older.ReadInflightArea().AsSpan().EndsWith(newersNumber);
+            return older.ReadInflightArea().AsSpan(24, 8).SequenceEqual(newersNumber);
         });
         Assert.Equal((1, 0, 1), LoseGatewayWithAWrite(older).Connect().Start().Rings[0].Reap());
     }

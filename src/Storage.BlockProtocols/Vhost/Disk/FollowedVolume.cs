@@ -164,6 +164,7 @@ internal sealed class FollowedVolume(VhostLoop home, VhostExport export, Initiat
     {
         (_session, Size, Problem) = (session, session.Size, IsShutOut ? Problem : null);
         session.FollowsResize = true;
+        session.IsVhostGuest = true;
         session.Resized += size =>
         {
             Size = size;

@@ -3,12 +3,12 @@ using Storage.Reactor.Descriptors;
 namespace Storage.Vhost;
 
 /// <summary>The memory that a hypervisor keeps for the gateway's next process, which may be of a later release. It does
-/// not migrate with the guest, and is all zeroes after each reset of the disk. It has four little-endian words, in the
+/// not migrate with the guest, and is all zeroes after each reset of the disk. It has five little-endian words, in the
 /// order of the properties.</summary>
 /// <param name="area">Has <see cref="Length"/> bytes; taken over.</param>
 internal sealed unsafe class InflightArea(SharedMemory area) : IDisposable
 {
-    public const long Length = 4 * sizeof(ulong);
+    public const long Length = 5 * sizeof(ulong);
 
     /// <inheritdoc cref="FollowedVolume.IsShutOut"/>
     public bool IsShutOut
@@ -29,6 +29,9 @@ internal sealed unsafe class InflightArea(SharedMemory area) : IDisposable
 
     /// <summary>The number that the header had when the guest was last seen to run here; 0 if it never was.</summary>
     public ref ulong NewestSeen => ref Words[3];
+
+    /// <summary>The generation of the volume's data that the guest knows; 0 if it was never served.</summary>
+    public ref ulong Generation => ref Words[4];
 
     private ulong* Words => (ulong*)area.Start;
 

@@ -9,11 +9,13 @@ namespace Storage.Vhost;
 /// Guards the <i>leftovers</i>: the changes that a ring already holds when it starts. If a guest migrates while its
 /// gateway is down, the source keeps them too, and offers them when that gateway returns. So each hypervisor enters
 /// itself in the <see cref="HypervisorRecord"/> before its first change. Leftovers run only if no other hypervisor has
-/// done so since the guest was last seen to run in this one. Used on the loop.
+/// done so since the guest was last seen to run in this one. Nothing runs if the <see cref="GuestMarks"/> say that a
+/// command has taken the volume from the guest. Used on the loop.
 /// </summary>
 internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
 {
     private TimeSpan _nextLook;
+    private ulong _generation; // as in the area, which a reset of the disk clears
 
     /// <summary>Null after the connection's end, and for a client that keeps no such memory.</summary>
     public InflightArea? Area
@@ -26,11 +28,30 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
             {
                 value.Hypervisor = home.Core.Store.NewNumber();
             }
+
+            if (value is not null)
+            {
+                _generation = value.Generation == 0 ? _generation : value.Generation;
+                CheckMarks(volume.Session);
+            }
         }
     }
 
     /// <summary>The hypervisor has started during this connection, so no guest can have left it unseen.</summary>
     public bool IsHypervisorNew { get; set; }
+
+    /// <summary>The volume was opened, and no request has started in that session.</summary>
+    public void OnOpened(VolumeSession session)
+    {
+        CheckMarks(session);
+        if (session.Info.Snapshot is null)
+        {
+            // Reads do not wait for this, because the pool may take no writes.
+            GuestMarks
+                .BeginAsync(home.Core.Store, session.Info)
+                .Watch(failure => volume.Warn($"its header could not be marked: {failure.Message}"));
+        }
+    }
 
     /// <summary>A request shows that the guest runs here, unless it is a leftover. So a hypervisor that has come
     /// meanwhile has another guest, with which this one shares the volume.</summary>
@@ -54,6 +75,24 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
             ? change.ChangeVolume()
             : RunUnderLockAsync(change, area);
 
+    private void CheckMarks(VolumeSession? session)
+    {
+        if (session is { HasHungUp: false, Info: { Snapshot: null } info } && !volume.IsShutOut)
+        {
+            ulong generation = GuestMarks.GenerationOf(info);
+            _generation = _generation == 0 ? generation : _generation;
+            if (generation > _generation)
+            {
+                volume.ShutOut("a rollback or an import has replaced its data");
+            }
+        }
+
+        if (Area is { } area)
+        {
+            area.Generation = _generation;
+        }
+    }
+
     private async Task LookAsync(InflightArea area, VolumeSession session, VirtQueue queue)
     {
         HypervisorRecord record = await HypervisorRecord.ReadAsync(home.Core.Store.Client, session.Info);
@@ -75,7 +114,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
             HypervisorRecord record = await HypervisorRecord.ReadAsync(home.Core.Store.Client, session.Info);
             if (!session.HasHungUp && IsSuperseded(area, record))
             {
-                volume.ShutOut("another hypervisor has begun to write while this one's writes had no answer");
+                volume.ShutOut("another hypervisor or client has begun to write while its writes had no answer");
             }
         }
 
@@ -87,6 +126,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
         if (!area.HasArrived)
         {
             var arrival = new HypervisorRecord(area.Hypervisor, HasHadHeir: change.IsLeftover);
+            await GuestMarks.BeginAsync(home.Core.Store, session.Info);
             ResultCode result = await arrival.WriteAsync(home.Core.Store.Client, session.Info);
             if (result != ResultCode.Ok || session.HasHungUp)
             {
@@ -94,6 +134,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
             }
 
             area.HasArrived = true;
+            area.NewestSeen = area.Hypervisor; // an earlier writer may come back under its old number
         }
 
         return await change.ChangeVolume();

@@ -39,6 +39,7 @@ internal sealed class VirtioDisk : IDisposable
         Volume.Changed += Schedule;
         Volume.Failed += AbandonRequests;
         Leftovers = new LeftoverGuard(home, Volume);
+        Volume.Opened += Leftovers.OnOpened;
     }
 
     /// <summary>Serving it has thrown an exception that no volume has taken on itself.</summary>

@@ -110,7 +110,7 @@ internal static class HeaderRules
         return IsAmong(name, "maintenance command_stamp unflushed growing_to"u8)
                 ? value.IsEmpty || (value.Length == sizeof(ulong) && value.ContainsAnyExcept((byte)0))
             : IsAmong(name, "name former_name made_by"u8) ? IsText(value)
-            : IsAmong(name, "volume encryption made_of import attachments lock_wanted reservations"u8);
+            : IsAmong(name, "volume encryption made_of import attachments lock_wanted reservations guest_marks"u8);
     }
 
     private static bool IsAmong(ReadOnlySpan<byte> name, ReadOnlySpan<byte> names)

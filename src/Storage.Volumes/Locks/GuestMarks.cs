@@ -1,0 +1,76 @@
+using System.Runtime.InteropServices;
+using Storage.Block;
+using Storage.Client;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// Tells vhost-user guests what commands have done to their volume while no gateway served them. Only a volume that has
+/// had such a guest has these marks, so other volumes need no request for them.
+/// <code>
+/// the header's attribute "guest_marks": u64 generation
+/// </code>
+/// </summary>
+public static class GuestMarks
+{
+    internal const string Attribute = "guest_marks";
+
+    /// <summary>Begins at 1, and rises whenever a rollback or an import replaces the volume's data.</summary>
+    public static ulong GenerationOf(VolumeInfo volume) => WordsOf(volume)[0];
+
+    /// <summary>Gives a volume its marks, unless it has them.</summary>
+    /// <exception cref="ObjectOperationException">The header cannot be changed.</exception>
+    public static Task BeginAsync(VolumeStore store, VolumeInfo volume) =>
+        volume.PackedGuestMarks is null ? ChangeAsync(store, volume, words => words, 0, default) : Task.CompletedTask;
+
+    /// <summary>To be called under a command's lock, before the command changes any data.</summary>
+    internal static Task RaiseGenerationAsync(
+        VolumeStore store,
+        VolumeInfo volume,
+        MaintenanceLock? held,
+        CancellationToken cancellation
+    ) =>
+        volume.PackedGuestMarks is null
+            ? Task.CompletedTask
+            : ChangeAsync(store, volume, words => [words[0] + 1, .. words.Skip(1)], held?.Owner ?? 0, cancellation);
+
+    // A tenant may have written any bytes.
+    private static ulong[] WordsOf(VolumeInfo volume) =>
+        volume.PackedGuestMarks is { Length: >= sizeof(ulong) } packed
+            ? MemoryMarshal.Cast<byte, ulong>(packed.AsSpan()).ToArray()
+            : [1];
+
+    private static async Task ChangeAsync(
+        VolumeStore store,
+        VolumeInfo volume,
+        Func<ulong[], ulong[]> change,
+        ulong owner,
+        CancellationToken cancellation
+    )
+    {
+        while (true)
+        {
+            byte[] after = MemoryMarshal.AsBytes(change(WordsOf(volume)).AsSpan()).ToArray();
+            ObjectOperation operation = new ObjectOperation()
+                .Add(OperationCode.AssertExists)
+                .AddAttribute(OperationCode.CompareAttribute, Attribute, volume.PackedGuestMarks ?? [])
+                .AddAttribute(OperationCode.SetAttribute, Attribute, after);
+            ResultCode result = await store.Client.TryRunAsync(
+                volume.PoolId,
+                volume.HeaderObject,
+                operation,
+                cancellation,
+                evenIfFull: true,
+                owner: owner
+            );
+            if (result != ResultCode.GuardFailed)
+            {
+                ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {volume.Name}");
+                return;
+            }
+
+            volume = await store.Headers.RereadAsync(volume, cancellation);
+        }
+    }
+}

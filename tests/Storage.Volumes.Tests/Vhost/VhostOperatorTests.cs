@@ -1,0 +1,111 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Gateway;
+using Storage.Messaging;
+using Storage.Tests.Kit.Vhost;
+using Storage.Volumes;
+using Xunit;
+using static Storage.Tests.Kit.Gateway.LoopsWorld;
+using static Storage.Tests.Kit.Vhost.GuestRing;
+
+namespace Storage.Vhost.Tests;
+
+/// <summary>What a guest sees when commands and other clients act on its volume.</summary>
+public sealed class VhostOperatorTests : IDisposable
+{
+    private static readonly VolumeName s_name = VolumeName.Parse("disk");
+    private readonly VhostWorld _world = new();
+    private readonly VhostExport _export;
+
+    public VhostOperatorTests() => _export = _world.Export("disk");
+
+    private VolumeStore Store => _world.Gateway.Store;
+
+    public void Dispose() => _world.Dispose();
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void UnansweredWritesAreRepeatedUnlessAnotherProtocolHasWritten(bool otherWrites)
+    {
+        VhostFrontEnd guest = StartAndWrite();
+        Disconnect(guest);
+        guest.Rings[0].Submit(1, Write, 0, Pattern(4096, 2));
+        _world.Run(async () =>
+        {
+            using VolumeSession other = await _world.Gateway.Core.OpenAsync("disk", new Initiator("nbd", []), default);
+            Assert.Equal(ResultCode.Ok, otherWrites ? await other.ZeroAsync(0, 4096) : await other.FlushAsync());
+        });
+        Assert.Equal(otherWrites ? 1 : 0, guest.Connect().Start().Rings[0].Reap().Status);
+        byte[] expected = otherWrites ? new byte[4096] : Pattern(4096, 2);
+        Assert.Equal(expected, _world.Connect(_export).Start().Rings[0].Load(0, 4096));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void AGuestWhoseDataWasReplacedIsShutOutThoughItHasOnlyRead(bool byRollback)
+    {
+        VhostFrontEnd guest = _world.Connect(_export).Start();
+        guest.Rings[0].Load(0, 512);
+        Disconnect(guest);
+        _world.Run(() => byRollback ? RollBackAsync(s_name) : ImportAsync());
+        Assert.Equal(1, guest.Connect().Start().Rings[0].Run(Read, 0, new byte[512]));
+        Assert.Contains("replaced its data", _world.StateOf(_export).Problem);
+        StartAndWrite();
+    }
+
+    [Fact]
+    public void ACommandThatKeepsTheDataShutsNobodyOut()
+    {
+        VhostFrontEnd guest = StartAndWrite();
+        Disconnect(guest);
+        guest.Rings[0].Submit(1, Write, 0, Pattern(4096, 2));
+        _world.Run(async () => await Store.RenameAsync(s_name, VolumeName.Parse("other")));
+        Assert.Equal(0, guest.Connect().Start().Rings[0].Reap().Status);
+    }
+
+    private VhostFrontEnd StartAndWrite()
+    {
+        VhostFrontEnd guest = _world.Connect(_export).Start();
+        Assert.Equal(0, guest.Rings[0].Run(Write, 0, Pattern(4096, 1)));
+        return guest;
+    }
+
+    private void Disconnect(VhostFrontEnd guest)
+    {
+        guest.HangUp();
+        Until(() => _world.Gateway.Loops.Volumes == 0);
+    }
+
+    // The cluster in memory has no snapshots, so only the header gets one, and the data objects stay as they are.
+    private async Task RollBackAsync(VolumeName name)
+    {
+        VolumeInfo info = await Store.GetAsync(name);
+        ClusterMap map = _world.Gateway.Client.Map!;
+        var increment = new ClusterMapIncrement { Epoch = map.Epoch.Next };
+        increment.Pools.Add(map.FindPool(info.PoolId)! with { SnapshotSequence = 1 });
+        _world.Gateway.Client.Map = map.Apply(increment);
+        var snapshot = new VolumeSnapshot(1, "s", info.Size, info.CreatedUnixMilliseconds, SnapshotState.Ready);
+        await Store.Headers.ChangeHeaderAsync(
+            name,
+            header => header with { Snapshots = header.Snapshots.Add(snapshot) },
+            default
+        );
+        _world.Gateway.Client.Fault = (_, target, operation) =>
+            VhostWorld.IsDataWrite(target, operation) ? ResultCode.NotFound : ResultCode.Ok;
+        await Store.RollBackAsync(name with { Snapshot = "s" });
+        _world.Gateway.Client.Fault = null;
+    }
+
+    private async Task ImportAsync() =>
+        await Store.Import.RunLockedAsync(
+            await Store.GetAsync(s_name),
+            async volume =>
+            {
+                await Store.Import.BeginAsync(volume, ImportRecord.OfImage, default);
+                return await Store.Import.EndAsync(volume, header => header, default);
+            },
+            default
+        );
+}
