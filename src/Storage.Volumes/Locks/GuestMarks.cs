@@ -9,15 +9,19 @@ namespace Storage.Volumes;
 /// Tells vhost-user guests what commands have done to their volume while no gateway served them. Only a volume that has
 /// had such a guest has these marks, so other volumes need no request for them.
 /// <code>
-/// the header's attribute "guest_marks": u64 generation
+/// the header's attribute "guest_marks": u64 generation, then a u64 for the owner of each broken lock, newest first
 /// </code>
 /// </summary>
 public static class GuestMarks
 {
     internal const string Attribute = "guest_marks";
+    private const int MostBrokenLocks = 64;
 
     /// <summary>Begins at 1, and rises whenever a rollback or an import replaces the volume's data.</summary>
     public static ulong GenerationOf(VolumeInfo volume) => WordsOf(volume)[0];
+
+    /// <summary>Whether an operator has broken this owner's lock. A takeover from a dead owner is no break.</summary>
+    public static bool WasBroken(VolumeInfo volume, ulong lockOwner) => WordsOf(volume).Skip(1).Contains(lockOwner);
 
     /// <summary>Gives a volume its marks, unless it has them.</summary>
     /// <exception cref="ObjectOperationException">The header cannot be changed.</exception>
@@ -34,6 +38,19 @@ public static class GuestMarks
         volume.PackedGuestMarks is null
             ? Task.CompletedTask
             : ChangeAsync(store, volume, words => [words[0] + 1, .. words.Skip(1)], held?.Owner ?? 0, cancellation);
+
+    /// <summary>To be called before the lock is freed, so that its next owner sees the mark.</summary>
+    internal static Task NoteBreakAsync(
+        VolumeStore store,
+        VolumeInfo volume,
+        ulong lockOwner,
+        CancellationToken cancellation
+    )
+    {
+        return volume.PackedGuestMarks is null ? Task.CompletedTask : ChangeAsync(store, volume, Add, 0, cancellation);
+
+        ulong[] Add(ulong[] words) => [words[0], lockOwner, .. words.Take(1..MostBrokenLocks)];
+    }
 
     // A tenant may have written any bytes.
     private static ulong[] WordsOf(VolumeInfo volume) =>

@@ -28,6 +28,7 @@ public sealed class VolumeLocks(VolumeStore store)
             }
 
             await steps.FenceAsync(store.Authority, held, cancellation);
+            await GuestMarks.NoteBreakAsync(store, info, held.Owner, cancellation);
             if (await steps.TryReplaceAsync(held, null, cancellation))
             {
                 return held;

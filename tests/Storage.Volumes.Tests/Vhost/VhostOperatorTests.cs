@@ -65,6 +65,31 @@ public sealed class VhostOperatorTests : IDisposable
         Assert.Equal(0, guest.Connect().Start().Rings[0].Reap().Status);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void ABrokenLockShutsItsIdleWriterOutAndNoOtherGuest(bool whileServed)
+    {
+        VhostFrontEnd writer = StartAndWrite();
+        VhostFrontEnd successor = _world.Connect(_export).Start();
+        successor.Rings[0].Load(0, 512);
+        if (!whileServed)
+        {
+            _world.Restart();
+        }
+
+        _world.Run(async () => Assert.NotNull(await Store.BreakLockAsync(s_name)));
+        _world.Restart();
+        Until(() =>
+        {
+            _world.Run(async () => await Store.Openers.ForgetAbsentAsync(s_name));
+            return _world.Gateway.Loops.Volumes == 0;
+        });
+        Assert.Equal(1, writer.Connect().Start().Rings[0].Run(Write, 0, Pattern(4096, 2)));
+        Assert.Contains("lock was broken", _world.StateOf(_export).Problem);
+        Assert.Equal(0, successor.Connect().Start().Rings[0].Run(Write, 0, Pattern(4096, 3)));
+    }
+
     private VhostFrontEnd StartAndWrite()
     {
         VhostFrontEnd guest = _world.Connect(_export).Start();

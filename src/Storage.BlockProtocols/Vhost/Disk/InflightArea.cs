@@ -3,12 +3,12 @@ using Storage.Reactor.Descriptors;
 namespace Storage.Vhost;
 
 /// <summary>The memory that a hypervisor keeps for the gateway's next process, which may be of a later release. It does
-/// not migrate with the guest, and is all zeroes after each reset of the disk. It has five little-endian words, in the
+/// not migrate with the guest, and is all zeroes after each reset of the disk. It has six little-endian words, in the
 /// order of the properties.</summary>
 /// <param name="area">Has <see cref="Length"/> bytes; taken over.</param>
 internal sealed unsafe class InflightArea(SharedMemory area) : IDisposable
 {
-    public const long Length = 5 * sizeof(ulong);
+    public const long Length = 6 * sizeof(ulong);
 
     /// <inheritdoc cref="FollowedVolume.IsShutOut"/>
     public bool IsShutOut
@@ -32,6 +32,9 @@ internal sealed unsafe class InflightArea(SharedMemory area) : IDisposable
 
     /// <summary>The generation of the volume's data that the guest knows; 0 if it was never served.</summary>
     public ref ulong Generation => ref Words[4];
+
+    /// <summary>The owner of the lock under which the guest has last written; 0 if it never has.</summary>
+    public ref ulong LockOwner => ref Words[5];
 
     private ulong* Words => (ulong*)area.Start;
 

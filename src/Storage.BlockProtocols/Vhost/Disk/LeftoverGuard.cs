@@ -16,6 +16,8 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
 {
     private TimeSpan _nextLook;
     private ulong _generation; // as in the area, which a reset of the disk clears
+    private ulong _lockOwner; // likewise
+    private VolumeSession? _admitted; // its changes need no check, unless they are leftovers
 
     /// <summary>Null after the connection's end, and for a client that keeps no such memory.</summary>
     public InflightArea? Area
@@ -23,7 +25,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
         get;
         set
         {
-            (field, _nextLook) = (value, TimeSpan.Zero);
+            (field, _nextLook, _admitted) = (value, TimeSpan.Zero, null);
             if (value is { Hypervisor: 0 })
             {
                 value.Hypervisor = home.Core.Store.NewNumber();
@@ -32,6 +34,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
             if (value is not null)
             {
                 _generation = value.Generation == 0 ? _generation : value.Generation;
+                _lockOwner = value.LockOwner == 0 ? _lockOwner : value.LockOwner;
                 CheckMarks(volume.Session);
             }
         }
@@ -71,7 +74,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
 
     /// <summary>Runs a write, a discard or zeroes, unless it would replace a later hypervisor's data.</summary>
     public ValueTask<ResultCode> RunAsync(VirtioRequest change) =>
-        Area is not { } area || (area.HasArrived && !change.IsLeftover)
+        Area is not { } area || (change.Session == _admitted && !change.IsLeftover)
             ? change.ChangeVolume()
             : RunUnderLockAsync(change, area);
 
@@ -85,11 +88,16 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
             {
                 volume.ShutOut("a rollback or an import has replaced its data");
             }
+            else if (GuestMarks.WasBroken(info, _lockOwner))
+            {
+                volume.ShutOut("its lock was broken");
+            }
         }
 
         if (Area is { } area)
         {
             area.Generation = _generation;
+            area.LockOwner = _lockOwner;
         }
     }
 
@@ -109,6 +117,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
     // After a hang-up the hypervisor's memory is gone, or the next session repeats the request.
     private async ValueTask<ResultCode> LookAndRunAsync(VirtioRequest change, VolumeSession session, InflightArea area)
     {
+        CheckMarks(session); // taking the lock has read the header again
         if (change.IsLeftover)
         {
             HypervisorRecord record = await HypervisorRecord.ReadAsync(home.Core.Store.Client, session.Info);
@@ -137,6 +146,8 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
             area.NewestSeen = area.Hypervisor; // an earlier writer may come back under its old number
         }
 
+        area.LockOwner = _lockOwner = session.LockOwner;
+        _admitted = session;
         return await change.ChangeVolume();
     }
 
