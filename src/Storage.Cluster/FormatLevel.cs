@@ -164,6 +164,9 @@ public static class FormatLevel
     /// <summary>A read may ask to be told of the next write to its object; older OSDs would refuse it.</summary>
     public const byte Watches = SickDisks;
 
+    /// <summary>Guests may use vhost-user sockets, at which older gateways would not listen.</summary>
+    public const byte Vhost = SickDisks;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = SickDisks;
 }

@@ -20,6 +20,17 @@ public sealed class VhostService(ServiceContext context)
     )
     {
         IVhostSockets sockets = await RequireAsync(caller, cancellation);
+        if (
+            context.Client.Map is not { Level: >= FormatLevel.Vhost }
+            && (await context.Client.ConfirmMapAsync(cancellation)).Level < FormatLevel.Vhost
+        )
+        {
+            throw new ServiceException(
+                ErrorCode.Refused,
+                "a vhost guest would hang if you went back to the older release: run 'storage upgrade finish' first"
+            );
+        }
+
         VolumeInfo info = await FindAsync(request.Volume, caller, cancellation);
         var export = new VhostExport(info.Uuid, info.Snapshot?.Id ?? 0, request.ReadOnly || info.Snapshot is not null);
         Access access = export.IsReadOnly ? Access.Read : Access.All;

@@ -2,6 +2,8 @@ using Storage.Block;
 using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Messaging;
+using Storage.Services;
+using Storage.Tests.Kit.Client;
 using Storage.Tests.Kit.Vhost;
 using Storage.Volumes;
 using Xunit;
@@ -88,6 +90,28 @@ public sealed class VhostOperatorTests : IDisposable
         Assert.Equal(1, writer.Connect().Start().Rings[0].Run(Write, 0, Pattern(4096, 2)));
         Assert.Contains("lock was broken", _world.StateOf(_export).Problem);
         Assert.Equal(0, successor.Connect().Start().Rings[0].Run(Write, 0, Pattern(4096, 3)));
+    }
+
+    [Fact]
+    public void NoSocketIsMadeWhileTheOlderReleaseMayComeBack()
+    {
+        _world.Gateway.Client.Map = ClusterMap.Create(Guid.Empty, 0, [], TestMaps.Crush(1), level: 5);
+        var service = new VhostService(
+            new ServiceContext
+            {
+                Store = Store,
+                SharedClient = Store.Client,
+                Admin = () => throw new InvalidOperationException("this cluster has no admin API"),
+                Name = "gateway",
+                Identity = Principal.Inside,
+                VhostSockets = _world.Server,
+            }
+        );
+        ServiceException refusal = Assert.Throws<ServiceException>(() =>
+            _world.Run(() => service.AddAsync(new() { Volume = "disk" }, Caller.Self, default))
+        );
+        Assert.Contains("upgrade finish", refusal.Message);
+        Assert.Empty(_world.Server.Exports);
     }
 
     private VhostFrontEnd StartAndWrite()
