@@ -1,3 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
+using Storage.Invariants;
+
 namespace Storage.Block;
 
 /// <summary>What is wrong with a request about a volume.</summary>
@@ -65,6 +68,10 @@ public sealed class VolumeException : IOException
 
     /// <summary>What kind of problem.</summary>
     public VolumeProblem Problem { get; }
+
+    /// <summary>A passphrase was wrong, or a key command has failed. Each further try is expensive.</summary>
+    [Experimental(NoPromise.Id)]
+    public bool IsKeyFailure { get; init; }
 
     /// <summary>What is full is a namespace, and neither a pool nor a disk.</summary>
     internal bool IsOverQuota { get; init; }

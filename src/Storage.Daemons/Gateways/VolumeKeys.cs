@@ -87,6 +87,6 @@ internal sealed class VolumeKeys(string? folder, string? command) : IVolumeKeys
         }
 
         VolumeException Failed(string how) =>
-            new(VolumeProblem.NotFound, $"the gateway's key command for volume {volume} {how}");
+            new(VolumeProblem.NotFound, $"the gateway's key command for volume {volume} {how}") { IsKeyFailure = true };
     }
 }

@@ -136,7 +136,10 @@ internal sealed class LayerStack(
                     VolumeProblem.Invalid,
                     $"volume {name} is encrypted, and the passphrase that "
                         + $"{(clientKeys is null ? "this gateway has" : "was given")} for it is not the right one"
-                );
+                )
+                {
+                    IsKeyFailure = true,
+                };
             return (header, key);
         }
         finally

@@ -18,13 +18,14 @@ internal sealed class LoopsWorld : IVolumeAuthority, IDisposable
     private readonly ConcurrentStack<LoopThread> _threads = new();
     private int _seeds;
 
-    public LoopsWorld(double busyShare = 1.1, long memory = RequestMemory.DefaultBytes)
+    public LoopsWorld(double busyShare = 1.1, long memory = RequestMemory.DefaultBytes, IVolumeKeys? keys = null)
     {
         First = NewThread();
         Store = NewStore(First);
         var options = new GatewayOptions("gateway")
         {
             Address = "gateway",
+            Keys = keys,
             RequestMemoryBytes = memory,
             Warn = Warnings.Enqueue,
         };

@@ -1,8 +1,11 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Services;
+using Storage.Targets.Tests.Paths;
 using Storage.Tests.Kit.Client;
 using Storage.Tests.Kit.Vhost;
 using Storage.Volumes;
@@ -16,10 +19,15 @@ namespace Storage.Vhost.Tests;
 public sealed class VhostOperatorTests : IDisposable
 {
     private static readonly VolumeName s_name = VolumeName.Parse("disk");
-    private readonly VhostWorld _world = new();
+    private readonly GatewayKeys _keys = new();
+    private readonly VhostWorld _world;
     private readonly VhostExport _export;
 
-    public VhostOperatorTests() => _export = _world.Export("disk");
+    public VhostOperatorTests()
+    {
+        _world = new(_keys);
+        _export = _world.Export("disk");
+    }
 
     private VolumeStore Store => _world.Gateway.Store;
 
@@ -114,12 +122,30 @@ public sealed class VhostOperatorTests : IDisposable
         Assert.Empty(_world.Server.Exports);
     }
 
+    [Fact]
+    public void AWrongPassphraseIsTriedLessAndLessOften()
+    {
+        _keys.IsWrong = true;
+        VhostFrontEnd guest = _world.Connect(new VhostExport(CreateEncrypted().Uuid, 0, false)).Start();
+        Until(() => _keys.AskedAt.Count >= 6);
+        _keys.IsWrong = false;
+        Assert.Equal(0, guest.Rings[0].Run(Write, 0, Pattern(4096, 1)));
+        long[] times = [.. _keys.AskedAt];
+        TimeSpan fifthPause = Stopwatch.GetElapsedTime(times[4], times[5]);
+        Assert.InRange(fifthPause, TimeSpan.FromMilliseconds(120), TimeSpan.MaxValue); // 10 ms, doubled four times
+    }
+
     private VhostFrontEnd StartAndWrite()
     {
         VhostFrontEnd guest = _world.Connect(_export).Start();
         Assert.Equal(0, guest.Rings[0].Run(Write, 0, Pattern(4096, 1)));
         return guest;
     }
+
+    private VolumeInfo CreateEncrypted() =>
+        _world.Gateway.Run(() =>
+            Store.Containers.CreateEncryptedAsync(VolumeName.Parse("safe"), 8 << 20, 22, TestDisks.Container).AsTask()
+        );
 
     private void Disconnect(VhostFrontEnd guest)
     {
@@ -157,4 +183,17 @@ public sealed class VhostOperatorTests : IDisposable
             },
             default
         );
+
+    private sealed class GatewayKeys : IVolumeKeys
+    {
+        public bool IsWrong { get; set; }
+
+        public ConcurrentQueue<long> AskedAt { get; } = new();
+
+        public Task<byte[]> FindAsync(VolumeName volume, CancellationToken cancellation)
+        {
+            AskedAt.Enqueue(Stopwatch.GetTimestamp());
+            return Task.FromResult(IsWrong ? "wrong"u8.ToArray() : "secret"u8.ToArray());
+        }
+    }
 }

@@ -13,9 +13,13 @@ internal sealed class VhostWorld : IDisposable
     private readonly string _folder = Directory.CreateTempSubdirectory("vhost").FullName;
     private readonly List<VhostFrontEnd> _guests = [];
 
-    public VhostWorld() => Restart();
+    public VhostWorld(IVolumeKeys? keys = null)
+    {
+        Gateway = new(keys: keys);
+        Restart();
+    }
 
-    public LoopsWorld Gateway { get; } = new();
+    public LoopsWorld Gateway { get; }
 
     public VhostServer Server { get; private set; } = null!;
 

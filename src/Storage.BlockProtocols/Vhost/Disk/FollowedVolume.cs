@@ -14,6 +14,8 @@ namespace Storage.Vhost;
 /// </summary>
 internal sealed class FollowedVolume(VhostLoop home, VhostExport export, Initiator guest) : IDisposable
 {
+    private static readonly TimeSpan s_longestKeyRetry = TimeSpan.FromSeconds(30);
+
     private readonly CancellationTokenSource _closing = new();
     private readonly TaskCompletionSource _tried = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private VolumeSession? _session;
@@ -124,7 +126,10 @@ internal sealed class FollowedVolume(VhostLoop home, VhostExport export, Initiat
             catch (Exception e) when (!_isClosed && (e is IOException or TimeoutException || ClusterFailure.Is(e)))
             {
                 SetProblem($"its requests wait: {e.Message}");
-                delay = home.Options.Retry;
+                delay =
+                    e is VolumeException { IsKeyFailure: true } && delay > TimeSpan.Zero
+                        ? TimeSpan.FromTicks(Math.Min(2 * delay.Ticks, s_longestKeyRetry.Ticks))
+                        : home.Options.Retry;
             }
 
             _tried.TrySetResult();

@@ -17,6 +17,8 @@ internal sealed class TestDisks : IVolumeKeys
         )
     );
 
+    public static LuksChange Container => s_container.Value;
+
     public static async Task CreateAsync(TargetWorld world, string kind)
     {
         VolumeName disk = world.NameOf("disk");
