@@ -135,6 +135,23 @@ public sealed class VhostOperatorTests : IDisposable
         Assert.InRange(fifthPause, TimeSpan.FromMilliseconds(120), TimeSpan.MaxValue); // 10 ms, doubled four times
     }
 
+    [Fact]
+    public void AGuestThatHasWaitedForItsKeyDoesNotGoOnAfterARollback()
+    {
+        VolumeInfo volume = CreateEncrypted();
+        var export = new VhostExport(volume.Uuid, 0, false);
+        VhostFrontEnd guest = _world.Connect(export).Start();
+        Assert.Equal(0, guest.Rings[0].Run(Write, 0, Pattern(4096, 1)));
+        Disconnect(guest);
+        _keys.IsWrong = true;
+        guest.Connect().Start();
+        Until(() => _world.StateOf(export).Problem is not null);
+        _world.Run(() => RollBackAsync(volume.Name));
+        _keys.IsWrong = false;
+        Assert.Equal(1, guest.Rings[0].Run(Write, 0, Pattern(4096, 2)));
+        Assert.Contains("replaced its data", _world.StateOf(export).Problem);
+    }
+
     private VhostFrontEnd StartAndWrite()
     {
         VhostFrontEnd guest = _world.Connect(_export).Start();
