@@ -79,6 +79,9 @@ public sealed class VolumeSession : IDisposable
     /// </summary>
     public bool IsReadOnly => Allowed != Access.All || Volume.IsReadOnly;
 
+    /// <summary>The volume's attachments let the client only read. Any thread may ask.</summary>
+    public bool IsAttachedReadOnly => _byAttachments == Access.Read;
+
     /// <summary>Whether <see cref="Revoked"/> was raised. Asking judges the client by the newest map.</summary>
     public bool IsRevoked => Allowed == Access.None;
 

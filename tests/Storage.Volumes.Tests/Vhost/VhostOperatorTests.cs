@@ -152,6 +152,18 @@ public sealed class VhostOperatorTests : IDisposable
         Assert.Contains("replaced its data", _world.StateOf(export).Problem);
     }
 
+    [Fact]
+    public void AWritableDiskOfAReadOnlyAttachmentSaysWhyItsWritesFail()
+    {
+        _world.Run(async () => await Store.Attacher.AttachAsync(s_name, "here", isReadOnly: true));
+        Assert.Equal(1, _world.Connect(_export).Start().Rings[0].Run(Write, 0, Pattern(4096, 1)));
+        Assert.Contains("--read-only", _world.StateOf(_export).Problem);
+
+        VhostExport readOnly = _export with { IsReadOnly = true };
+        _world.Connect(readOnly).Start().Rings[0].Load(0, 512);
+        Assert.Null(_world.StateOf(readOnly).Problem);
+    }
+
     private VhostFrontEnd StartAndWrite()
     {
         VhostFrontEnd guest = _world.Connect(_export).Start();

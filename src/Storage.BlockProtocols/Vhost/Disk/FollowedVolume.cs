@@ -40,8 +40,16 @@ internal sealed class FollowedVolume(VhostLoop home, VhostExport export, Initiat
     /// <summary>The guest was fenced or detached. Others may have written since, so all its requests fail.</summary>
     public bool IsShutOut { get; private set; }
 
-    /// <summary>Why it has no session; null if it has one, or has not tried yet.</summary>
-    public string? Problem { get; private set; }
+    /// <summary>Why it has no session, or cannot write in it; else null. Any thread may ask.</summary>
+    public string? Problem
+    {
+        get =>
+            field is null && !export.IsReadOnly && _session is { IsAttachedReadOnly: true }
+                ? "its writes fail, because the volume is attached to this host read-only: attach it for writing, or "
+                    + "give the guest the disk of 'storage volume attach-line --vhost --read-only'"
+                : field;
+        private set;
+    }
 
     /// <summary>The guest has left in good order, so the volume is not kept open for it.</summary>
     public bool HasSaidGoodbye { get; set; }
