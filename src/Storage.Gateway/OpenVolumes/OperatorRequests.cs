@@ -40,10 +40,17 @@ internal sealed class OperatorRequests
         return true;
     }
 
-    private static void AskToReconnect(OpenVolume open) =>
-        open
-            .Sessions.FindAll(session => open.IsMoving || !session.FollowsResize)
-            .ForEach(session => session.AskToReconnect());
+    private void AskToReconnect(OpenVolume open)
+    {
+        List<VolumeSession> asked = open.Sessions.FindAll(session => open.IsMoving || !session.FollowsResize);
+        asked.ForEach(session => session.AskToReconnect());
+
+        // Such a guest stays connected, and a tenant who has resized the volume could not tell the gateway.
+        if (!open.IsMoving && open.Sessions.Exists(session => session.IsVhostGuest))
+        {
+            open.Volume.Failures.Watch(RefreshAsync(open));
+        }
+    }
 
     private void ForgetAbsent(OpenVolume open)
     {

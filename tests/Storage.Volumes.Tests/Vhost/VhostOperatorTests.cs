@@ -164,6 +164,19 @@ public sealed class VhostOperatorTests : IDisposable
         Assert.Null(_world.StateOf(readOnly).Problem);
     }
 
+    [Fact]
+    public void AReconnectShowsASizeOfWhichTheGatewayWasNotTold()
+    {
+        VhostFrontEnd guest = _world.Connect(_export).Start();
+        Assert.Equal(64 << 20, guest.ReadSize());
+        _world.Run(async () =>
+        {
+            await Store.Headers.ChangeHeaderAsync(s_name, header => header with { Size = 128 << 20 }, default);
+            await Store.Openers.ReconnectAsync(s_name);
+        });
+        Until(() => guest.ReadSize() == 128 << 20);
+    }
+
     private VhostFrontEnd StartAndWrite()
     {
         VhostFrontEnd guest = _world.Connect(_export).Start();
