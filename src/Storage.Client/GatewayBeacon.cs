@@ -33,8 +33,8 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     /// <summary>Begins to report; called when the gateway serves clients.</summary>
     public void Start() => Report();
 
-    /// <summary>Reports other portals from now on, and at once if the beacon has been started.</summary>
-    public void Announce(GatewayPortals portals)
+    /// <summary>Reports other portals, or none, from now on, and at once if the beacon has been started.</summary>
+    public void Announce(GatewayPortals? portals)
     {
         _report = _report with { Portals = portals };
         if (_timer is not null && !_report.IsStopping)

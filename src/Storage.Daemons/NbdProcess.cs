@@ -95,9 +95,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             ? null
             : FaultSocket.TryStart(context, _session.Thread, _session.Faults!, faultFolder);
         _registration = await GatewayRegistration
-            .StartAsync(context, _session, "nbd", address, (name, beacon) =>
-                _portals = plan is null ? null : new PortalKeeper(context, _session, _core!, plan, name, beacon, _vhost)
-            )
+            .StartAsync(context, _session, "nbd", address, (name, beacon) => Announce(plan, name, beacon))
             .ConfigureAwait(false);
         context.Log.LogInformation("{Daemon} listens on {Address}", context.Name, address);
     }
@@ -153,6 +151,18 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             _admin?.Dispose();
             _guard?.Dispose();
             _callGuards.ToList().ForEach(guard => guard.Dispose());
+        }
+    }
+
+    private void Announce(PortalPlan? plan, string name, GatewayBeacon beacon)
+    {
+        if (plan is null)
+        {
+            _vhost?.AnnounceProblemTo(beacon.Announce);
+        }
+        else
+        {
+            _portals = new PortalKeeper(context, _session!, _core!, plan, name, beacon, _vhost);
         }
     }
 

@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using System.Text;
 using Microsoft.Win32.SafeHandles;
+using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Reactor;
 using Storage.Reactor.Files;
@@ -18,6 +19,7 @@ public sealed class VhostServer : IVhostSockets, IDisposable
     private readonly PerLoop<VhostLoop> _loops;
     private readonly Dictionary<VhostExport, Listening> _sockets = [];
     private readonly Dictionary<VhostExport, string> _unserved = []; // with the reason; none is in _sockets
+    private Action<GatewayPortals?>? _announce;
     private bool _isClosed;
 
     /// <summary>Listens at the sockets that the folder has. One that fails becomes a <see cref="Problem"/>.
@@ -55,6 +57,14 @@ public sealed class VhostServer : IVhostSockets, IDisposable
 
     private string Folder => _first.Options.Folder;
 
+    /// <summary>For a gateway without portals: announces the <see cref="Problem"/> as that of portals without
+    /// addresses, now and at each change. Without a problem it announces null, which takes no portal id.</summary>
+    public void AnnounceProblemTo(Action<GatewayPortals?> announce)
+    {
+        _announce = announce;
+        AnnounceProblem();
+    }
+
     /// <inheritdoc/>
     public VhostSocketState StateOf(VhostExport export)
     {
@@ -83,7 +93,7 @@ public sealed class VhostServer : IVhostSockets, IDisposable
     /// <inheritdoc/>
     public void Remove(VhostExport export)
     {
-        if (_sockets.Remove(export, out Listening? socket) || _unserved.Remove(export))
+        if (_sockets.Remove(export, out Listening? socket) || ForgetProblem(export))
         {
             socket?.Listener.Dispose();
             File.Delete(PathOf(export));
@@ -118,6 +128,19 @@ public sealed class VhostServer : IVhostSockets, IDisposable
         _sockets.Values.ToList().ForEach(socket => socket.Listener.Dispose());
         _first.Dispose();
         _loops.CloseOthers();
+    }
+
+    private void AnnounceProblem() => _announce?.Invoke(Problem is { } text ? new GatewayPortals(Problem: text) : null);
+
+    private bool ForgetProblem(VhostExport export)
+    {
+        bool hadProblem = _unserved.Remove(export);
+        if (hadProblem)
+        {
+            AnnounceProblem();
+        }
+
+        return hadProblem;
     }
 
     private string PathOf(VhostExport export) => Path.Combine(Folder, export.FileName);
@@ -155,7 +178,7 @@ public sealed class VhostServer : IVhostSockets, IDisposable
         }
 
         old?.Listener.Dispose();
-        _unserved.Remove(export);
+        ForgetProblem(export);
         _sockets[export] = new Listening(listener, guests);
     }
 

@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Tests.Kit.Vhost;
@@ -194,6 +195,9 @@ public sealed class VhostTroubleTests : IDisposable
         _world.Restart();
         Assert.Equal(2, _world.Server.Exports.Count);
         Assert.Contains("cannot listen", _world.StateOf(_export).Problem);
+        List<GatewayPortals?> announced = [];
+        _world.Server.AnnounceProblemTo(announced.Add);
+        Assert.Contains("cannot listen", announced[^1]?.Problem);
 
         Directory.Delete(obstacle);
         Assert.Equal(64 << 20, _world.Connect(_export).ReadSize());
@@ -204,6 +208,7 @@ public sealed class VhostTroubleTests : IDisposable
             return true;
         });
         Assert.Null(_world.Server.Problem);
+        Assert.Null(announced[^1]);
         Assert.False(File.Exists(_world.StateOf(other).Path));
     }
 
