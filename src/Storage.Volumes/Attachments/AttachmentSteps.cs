@@ -144,6 +144,10 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
         return _lock.SeemsDead(held, store.Time, store.LockTimes.Patience);
     }
 
+    /// <summary>Keeps an opener's vhost-user guests out even after their node has been attached again.</summary>
+    public Task ShutGuestsOutAsync(VolumeOpener opener) =>
+        GuestMarks.NoteBreakAsync(store, Info, opener.LockOwner, cancellation);
+
     /// <summary>Ends a round: stores the attachments. Openers that have to go are fenced first, and so is the owner of
     /// a lock that would be left without an opener.</summary>
     /// <param name="after">The new attachments.</param>

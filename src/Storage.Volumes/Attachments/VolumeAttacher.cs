@@ -391,6 +391,11 @@ public sealed class VolumeAttacher(VolumeStore store)
             return null;
         }
 
+        foreach (VolumeOpener opener in users.Where(opener => !ServesOthers(opener, ending)))
+        {
+            await steps.ShutGuestsOutAsync(opener);
+        }
+
         // The mark of unflushed writes keeps a guest from going on without them. It goes only if that guest is the one
         // that cannot return now: it may be older than the attachment.
         bool dropsCache = users.Any(opener =>

@@ -29,15 +29,24 @@ public static class GuestMarks
         volume.PackedGuestMarks is null ? ChangeAsync(store, volume, words => words, 0, default) : Task.CompletedTask;
 
     /// <summary>To be called under a command's lock, before the command changes any data.</summary>
-    internal static Task RaiseGenerationAsync(
+    internal static async Task RaiseGenerationAsync(
         VolumeStore store,
         VolumeInfo volume,
         MaintenanceLock? held,
         CancellationToken cancellation
-    ) =>
-        volume.PackedGuestMarks is null
-            ? Task.CompletedTask
-            : ChangeAsync(store, volume, words => [words[0] + 1, .. words.Skip(1)], held?.Owner ?? 0, cancellation);
+    )
+    {
+        if (volume.PackedGuestMarks is null)
+        {
+            return;
+        }
+
+        ulong owner = held?.Owner ?? 0;
+        await ChangeAsync(store, volume, words => [words[0] + 1, .. words.Skip(1)], owner, cancellation);
+        var entry = new HypervisorRecord(HypervisorRecord.Command, HasHadHeir: false);
+        ResultCode result = await entry.WriteAsync(store.Client, volume, owner);
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {volume.Name}");
+    }
 
     /// <summary>To be called before the lock is freed, so that its next owner sees the mark.</summary>
     internal static Task NoteBreakAsync(
@@ -47,7 +56,9 @@ public static class GuestMarks
         CancellationToken cancellation
     )
     {
-        return volume.PackedGuestMarks is null ? Task.CompletedTask : ChangeAsync(store, volume, Add, 0, cancellation);
+        return volume.PackedGuestMarks is null || lockOwner == 0 || WasBroken(volume, lockOwner)
+            ? Task.CompletedTask
+            : ChangeAsync(store, volume, Add, 0, cancellation);
 
         ulong[] Add(ulong[] words) => [words[0], lockOwner, .. words.Take(1..MostBrokenLocks)];
     }

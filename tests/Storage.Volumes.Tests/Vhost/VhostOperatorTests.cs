@@ -66,6 +66,42 @@ public sealed class VhostOperatorTests : IDisposable
     }
 
     [Fact]
+    public void ANewRequestDoesNotLetOlderWritesPass()
+    {
+        VhostFrontEnd guest = _world.Connect(_export, queues: 2).Start();
+        Assert.Equal(0, guest.Rings[0].Run(Write, 0, Pattern(4096, 1)));
+        Disconnect(guest);
+        guest.Rings[0].Submit(1, Write, 0, Pattern(4096, 2));
+        VhostFrontEnd other = StartAndWrite();
+        byte[] othersNumber = other.ReadInflightArea()[8..16];
+        Disconnect(other);
+
+        // The old write waits for the lock, while a read makes the gateway look who else writes.
+        guest.Connect().ReadSize();
+        var released = new TaskCompletionSource();
+        _world.Gateway.Client.Gate = (_, _, operation) => operation.IsWrite ? released.Task : Task.CompletedTask;
+        guest.Start().Rings[1].Submit(1, Read, 64, new byte[512]);
+        Until(() => guest.ReadInflightArea().AsSpan(24, 8).SequenceEqual(othersNumber));
+        released.SetResult();
+        Assert.Equal(1, guest.Rings[0].Reap().Status);
+    }
+
+    [Fact]
+    public void AMigrationDoesNotCarryWritesOverARollback()
+    {
+        VhostFrontEnd source = _world.Connect(_export, queues: 2).Start();
+        Assert.Equal(0, source.Rings[1].Run(Write, 0, Pattern(4096, 1)));
+        Disconnect(source);
+        source.Rings[0].Submit(1, Write, 0, Pattern(4096, 2));
+        _world.Run(() => RollBackAsync(s_name));
+
+        VhostFrontEnd destination = _world.Connect(_export, queues: 2);
+        destination.ReadSize();
+        source.Memory.CopyTo(destination.Memory);
+        Assert.Equal(1, destination.Start().Rings[0].Reap().Status);
+    }
+
+    [Fact]
     public void ACommandThatKeepsTheDataShutsNobodyOut()
     {
         VhostFrontEnd guest = StartAndWrite();

@@ -17,6 +17,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
     private TimeSpan _nextLook;
     private ulong _generation; // as in the area, which a reset of the disk clears
     private ulong _lockOwner; // likewise
+    private ulong _seenBeforeLeftovers; // a newer request says nothing of who has written while they waited
     private VolumeSession? _admitted; // its changes need no check, unless they are leftovers
 
     /// <summary>Null after the connection's end, and for a client that keeps no such memory.</summary>
@@ -35,6 +36,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
             {
                 _generation = value.Generation == 0 ? _generation : value.Generation;
                 _lockOwner = value.LockOwner == 0 ? _lockOwner : value.LockOwner;
+                OnLeftovers();
                 CheckMarks(volume.Session);
             }
         }
@@ -42,6 +44,9 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
 
     /// <summary>The hypervisor has started during this connection, so no guest can have left it unseen.</summary>
     public bool IsHypervisorNew { get; set; }
+
+    /// <summary>The requests that the rings hold now are leftovers.</summary>
+    public void OnLeftovers() => _seenBeforeLeftovers = Area?.NewestSeen ?? 0;
 
     /// <summary>The volume was opened, and no request has started in that session.</summary>
     public void OnOpened(VolumeSession session)
@@ -155,8 +160,8 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
     private bool IsSuperseded(InflightArea area, HypervisorRecord record) =>
         record.Newest != area.Hypervisor
         && (
-            area is { HasArrived: false, NewestSeen: 0 }
-                ? record.HasHadHeir && !IsHypervisorNew
-                : record.Newest != area.NewestSeen
+            !area.HasArrived && _seenBeforeLeftovers == 0
+                ? record.Newest == HypervisorRecord.Command || (record.HasHadHeir && !IsHypervisorNew)
+                : record.Newest != _seenBeforeLeftovers
         );
 }

@@ -213,6 +213,7 @@ internal sealed class VirtioDisk : IDisposable
     {
         _active = 0;
         _memory.Give(_memory.Held);
+        Leftovers.OnLeftovers();
         _queues.ForEach(queue => ChangeRing(queue, queue.RepeatAll));
     }
 

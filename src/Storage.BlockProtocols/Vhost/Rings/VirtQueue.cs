@@ -123,7 +123,7 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
         }
     }
 
-    /// <summary>Whether a request in flight was offered before the queue started.</summary>
+    /// <summary>Whether a request in flight was offered before the queue started, or started over.</summary>
     public bool IsLeftover(ushort head) => _requests[head].IsLeftover;
 
     /// <summary>Gives a request back to the guest once all earlier ones have ended; <see cref="Interrupt"/> has to
@@ -188,7 +188,7 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
         _repeated.Clear();
         foreach (ushort head in _inFlight)
         {
-            _requests[head].Written = null;
+            _requests[head] = new Taken(IsInFlight: true, IsLeftover: true, Written: null);
             _repeated.Enqueue(head);
         }
     }
