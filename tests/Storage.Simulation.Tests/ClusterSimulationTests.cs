@@ -106,6 +106,7 @@ public sealed class ClusterSimulationTests
     [InlineData("jobs", 5347)] // JobTakeoverTests.ACopyThatIsCutOffBetween…
     [InlineData("jobs", 8599)]
     [InlineData("conversions", 276329972)] // VolumeCreationTests.ACommandThatIsInDoubt…
+    [InlineData("read-only", 94)] // DiskModelTests
     public void SeedsThatFoundABugPass(string scenario, ulong seed) =>
         Assert.Null(new SimulationRun(seed, Scenario.Load(scenario)).Execute().Failure);
 

@@ -50,6 +50,7 @@ internal sealed class DiskModel
 
     private readonly Dictionary<int, List<CellWrite>> _cells = [];
     private readonly List<GuestConnection> _connections = [];
+    private readonly HashSet<GuestConnection> _afterChange = []; // opened between a change's effect and its answer
     private long _now;
     private long _settledAt; // since when the attachments are as the model has them; Never during a change
     private long _cacheEraAt;
@@ -94,19 +95,33 @@ internal sealed class DiskModel
     public void EndChange(string? detached)
     {
         _settledAt = Tick();
-        foreach (GuestConnection connection in _connections.Where(one => one.Node == detached || !Admits(one.Node)))
+        foreach (GuestConnection connection in _connections)
         {
-            connection.CutOffAt = Math.Min(connection.CutOffAt, _settledAt);
+            if (!Admits(connection.Node) || (connection.Node == detached && !_afterChange.Contains(connection)))
+            {
+                connection.CutOffAt = Math.Min(connection.CutOffAt, _settledAt);
+            }
         }
+
+        _afterChange.Clear();
     }
 
     /// <summary>To be called before and after an operator may give up the writes in a cache.</summary>
     public void NextCacheEra() => (_cacheEra, _cacheEraAt) = (_cacheEra + 1, Tick());
 
     /// <summary>A gateway has let a guest in.</summary>
-    public void Opened(GuestConnection connection, long began)
+    /// <param name="connection">The guest.</param>
+    /// <param name="began">When it began to connect.</param>
+    /// <param name="wasUnattached">The header had no attachment. So a detach that still waits for its answer has taken
+    /// effect, and the volume is open to every node again.</param>
+    public void Opened(GuestConnection connection, long began, bool wasUnattached)
     {
         _connections.Add(connection);
+        if (_settledAt == Never && wasUnattached)
+        {
+            _afterChange.Add(connection);
+        }
+
         if (_settledAt != Never && !Admits(connection.Node))
         {
             connection.CutOffAt =

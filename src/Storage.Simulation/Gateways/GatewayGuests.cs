@@ -126,7 +126,7 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
             default
         );
         var guest = new GuestConnection(name, node.Name) { LockOwner = session.LockOwner, Began = began };
-        model.Opened(guest, began);
+        model.Opened(guest, began, wasUnattached: session.Info.Attachments.Active.Count == 0);
         model.LastUse = Loop.TrueNow;
         Trace(guest, "connects");
         return session.Size >= size
