@@ -20,9 +20,7 @@ public sealed class ForbiddenIoUringTests(ClusterFixture cluster)
         {
             string[] open =
             [
-                .. Directory
-                    .GetFiles($"/proc/{process}/fd")
-                    .Select(file => File.ResolveLinkTarget(file, false)?.Name ?? ""),
+                .. Directory.GetFiles($"/proc/{process}/fd").Select(file => new FileInfo(file).LinkTarget ?? ""), // null if it was closed meanwhile
             ];
             Assert.DoesNotContain(open, name => name.Contains("io_uring", StringComparison.Ordinal));
             Assert.Contains(open, name => name.Contains("eventpoll", StringComparison.Ordinal));
