@@ -18,9 +18,10 @@ public sealed class ForbiddenIoUringTests(ClusterFixture cluster)
         Assert.Equal(6, processes.Length);
         foreach (int process in processes)
         {
+            // A descriptor that is closed meanwhile has no target.
             string[] open =
             [
-                .. Directory.GetFiles($"/proc/{process}/fd").Select(file => new FileInfo(file).LinkTarget ?? ""), // null if it was closed meanwhile
+                .. Directory.GetFiles($"/proc/{process}/fd").Select(file => new FileInfo(file).LinkTarget ?? ""),
             ];
             Assert.DoesNotContain(open, name => name.Contains("io_uring", StringComparison.Ordinal));
             Assert.Contains(open, name => name.Contains("eventpoll", StringComparison.Ordinal));
