@@ -41,7 +41,7 @@ def soaks(seed: int) -> list[Soak]:
             "standard",
             "",
             "Runs the simulator's standard seeds, and checks that they reach every named rare case.",
-            [Run(20)],
+            [Run(30)],
         ),
         Soak(
             "seeds",
