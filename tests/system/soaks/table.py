@@ -46,8 +46,15 @@ def soaks(seed: int) -> list[Soak]:
         Soak(
             "seeds",
             "[COUNT] [FIRST] [SCENARIO…]",
-            "Runs seeds of each scenario: by default 5000, from the clock, with all kinds of faults.",
+            "Runs seeds of each broad mix: by default 5000, from the clock, with all kinds of faults.",
             seed_ranges(10, 100, minutes=15),
+        ),
+        Soak(
+            "narrow-mixes",
+            "[COUNT] [FIRST]",
+            "Runs seeds of the mixes that 'seeds' leaves out, and of the example files: by default 1000, from the "
+            "clock.",
+            seed_ranges(1, 100, minutes=15),
         ),
         Soak(
             "damage",
@@ -81,7 +88,15 @@ def soaks(seed: int) -> list[Soak]:
             "",
             "Runs all C# tests with every step and with fresh seeds. $STORAGE_TEST_SEED sets the first seed.",
             [Run(45, variables={"STORAGE_TEST_SEED": str(seed)})],
-            [*SMALL_GUEST, *S3_CLIENTS, *debian("fio", "iscsi-test-cu:libiscsi-bin"), disk(25)],
+            [
+                root(),
+                LOOP,
+                FUSE,
+                *SMALL_GUEST,
+                *S3_CLIENTS,
+                *debian("fio", "iscsi-test-cu:libiscsi-bin", "npm"),
+                disk(25),
+            ],
         ),
         Soak(
             "models",
