@@ -1,4 +1,5 @@
 using Storage.Consensus;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Consensus.Tests;
@@ -12,12 +13,13 @@ public class RaftSimulationTests
     [InlineData(5, 150)]
     public void A_group_under_faults_stays_safe_and_comes_back(int size, int firstSeed)
     {
+        const int Seeds = 50;
         int committed = 0,
             reads = 0,
             snapshots = 0,
             terms = 0,
             changes = 0;
-        for (int seed = firstSeed; seed < firstSeed + 50; seed++)
+        foreach (int seed in Effort.SeedsOfEveryRun(Seeds, firstSeed))
         {
             var group = new SimulatedGroup(size, seed);
             try
@@ -31,6 +33,11 @@ public class RaftSimulationTests
             catch (Exception e)
             {
                 throw new InvalidOperationException($"size={size} seed={seed}: {e.Message}", e);
+            }
+
+            if (seed >= firstSeed + Seeds)
+            {
+                continue; // the fixed seeds alone have to reach the sums below
             }
 
             committed += group.Committed;

@@ -40,6 +40,14 @@ internal static class Effort
         return [.. Enumerable.Range(first, count), .. FreshSeed is { } fresh ? Enumerable.Range(fresh, count) : []];
     }
 
+    /// <summary>The seeds of a test that tries as many in a short run as in a full one, and so needs no
+    /// <see cref="SweepAttribute"/>. A soak's fresh seeds follow the fixed ones.</summary>
+    /// <param name="count">How many are fixed.</param>
+    /// <param name="first">The first of the fixed seeds. It shifts the fresh ones too, so that tests with different
+    /// fixed seeds get different fresh ones.</param>
+    public static IEnumerable<int> SeedsOfEveryRun(int count, int first = 1) =>
+        Enumerable.Range(first, count).Union(FreshSeed is { } fresh ? Enumerable.Range(fresh + first, count) : []);
+
     /// <summary>From one step at which a command is cut off to the next: 1 in a full run.</summary>
     /// <param name="sample">The distance in a short run.</param>
     public static int Stride(int sample) => IsFull ? 1 : sample;

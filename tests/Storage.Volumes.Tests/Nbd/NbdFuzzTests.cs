@@ -1,17 +1,17 @@
 using System.Net.Sockets;
 using Storage.Gateway;
 using Storage.Nbd;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Nbd.Tests;
 
-/// <summary>Clients that say almost the right things: each loses its own connection at most. <c>NBD_SEED=4
-/// NBD_SEEDS=100</c> tries others.</summary>
+/// <summary>Clients that say almost the right things: each loses its own connection at most.</summary>
 public sealed class NbdFuzzTests
 {
     private const int ClientsPerSeed = 40;
 
-    public static TheoryData<int> Seeds => [.. Enumerable.Range(Setting("NBD_SEED", 1), Setting("NBD_SEEDS", 3))];
+    public static TheoryData<int> Seeds => [.. Effort.SeedsOfEveryRun(3)];
 
     [Theory]
     [MemberData(nameof(Seeds))]
@@ -40,9 +40,6 @@ public sealed class NbdFuzzTests
         good.Dispose();
         Assert.Equal(0, server.HeldWhenAllAreGone());
     }
-
-    private static int Setting(string name, int normal) =>
-        int.TryParse(Environment.GetEnvironmentVariable(name), out int wanted) ? wanted : normal;
 
     private static void Run(NbdPeer peer, Random random)
     {

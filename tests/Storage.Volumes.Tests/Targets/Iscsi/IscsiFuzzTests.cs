@@ -1,5 +1,6 @@
 using Storage.Gateway;
 using Storage.Iscsi;
+using Storage.Tests.Kit.Tools;
 using Storage.Volumes;
 using Xunit;
 using static Storage.Targets.Tests.Iscsi.Cdbs;
@@ -35,7 +36,7 @@ public sealed class IscsiFuzzTests
             hosts: [new(First), new TargetHost(Second, "user", "a-secret-of-second")]
         );
         using IscsiHost bystander = site.LogIn(site.Add("bystander"));
-        for (int seed = firstSeed; seed < firstSeed + sessions; seed++)
+        foreach (int seed in Effort.SeedsOfEveryRun(sessions, firstSeed))
         {
             var random = new Random(seed);
             using (IscsiHost host = site.Connect())

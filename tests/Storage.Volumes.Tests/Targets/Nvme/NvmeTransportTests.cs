@@ -2,6 +2,7 @@ using System.Text;
 using Storage.Gateway;
 using Storage.Nvme;
 using Storage.Tests.Kit.Nvme;
+using Storage.Tests.Kit.Tools;
 using Storage.Volumes;
 using Xunit;
 using static Storage.Targets.Tests.Nvme.NvmeWorld;
@@ -302,9 +303,8 @@ public sealed class NvmeTransportTests
         Assert.Equal(0, impatient.Dial().AwaitEnd());
     }
 
-    public static TheoryData<int> Seeds => [.. Enumerable.Range(Setting("NVME_SEED", 1), Setting("NVME_SEEDS", 2))];
+    public static TheoryData<int> Seeds => [.. Effort.SeedsOfEveryRun(2)];
 
-    /// <summary><c>NVME_SEED=3 NVME_SEEDS=100</c> tries others.</summary>
     [Theory]
     [MemberData(nameof(Seeds))]
     public void RandomSessionsHarmNobodyAndLeaveNothing(int seed)
@@ -324,7 +324,4 @@ public sealed class NvmeTransportTests
         Assert.InRange(statuses.Count, 10, 100);
         Assert.DoesNotContain(NvmeStatus.InternalPathError, statuses);
     }
-
-    private static int Setting(string name, int normal) =>
-        int.TryParse(Environment.GetEnvironmentVariable(name), out int wanted) ? wanted : normal;
 }
