@@ -102,7 +102,7 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
     private async Task GoesOnAsync(OwnCluster own)
     {
         byte[] block = new byte[4096];
-        Random.Shared.NextBytes(block);
+        new Random(1).NextBytes(block);
         using (NbdClient client = await NbdClient.ConnectAsync(own.NbdPort, "demo"))
         {
             await client.WriteAsync(8192, block);

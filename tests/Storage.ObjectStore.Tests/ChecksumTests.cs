@@ -18,7 +18,7 @@ public sealed class ChecksumTests
         using var kit = new StoreKit();
         DiskObjectStore store = kit.Open();
         BufferSegment data = kit.Data(new byte[256 << 10]);
-        Random.Shared.NextBytes(data.Span);
+        new Random(1).NextBytes(data.Span);
         byte[] sent = data.Span.ToArray();
         data.ComputeChecksum();
         data.Span[100_000] ^= 1;
@@ -44,7 +44,7 @@ public sealed class ChecksumTests
         using var kit = new StoreKit();
         DiskObjectStore store = kit.Open();
         BufferSegment data = kit.Data(new byte[128 << 10]);
-        Random.Shared.NextBytes(data.Span);
+        new Random(2).NextBytes(data.Span);
         uint expected = data.Checksum();
         var transaction = new Transaction();
         transaction.CreateCollection(s_collection);

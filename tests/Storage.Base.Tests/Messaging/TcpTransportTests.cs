@@ -197,7 +197,7 @@ public abstract class TransportTests(Carrier carrier)
                 },
             };
             PageBuffer data = fixture.Pool.Rent(100_000);
-            Random.Shared.NextBytes(data.Span);
+            new Random(1).NextBytes(data.Span);
             client
                 .Connect(relay.Listen(AnyPort, _ => relaying).Address, new ScriptHandler())
                 .Send(MessageType.Operation, [7], data.Slice(0, 100_000));

@@ -29,6 +29,7 @@ public sealed class ProtectedTargetTests : IDisposable
     private readonly LoopbackTargetWorld _world = new();
     private readonly TlsContext _context = TlsContext.ForSharedKeys();
     private readonly List<string> _problems = [];
+    private readonly Random _random = new(1);
     private readonly NvmeServer _server;
     private readonly EndPoint _address;
     private readonly Target _target;
@@ -255,11 +256,11 @@ public sealed class ProtectedTargetTests : IDisposable
     private static PreSharedKey KeyOf(NvmeTlsKey key, string host, string subsystem) =>
         key.Derive(new PskIdentity(1, key.SuiteHash(), host, subsystem), LabelEncoding.Standard)!;
 
-    private static async Task AssertServesAsync(NvmeHost host)
+    private async Task AssertServesAsync(NvmeHost host)
     {
         var written = new byte[128 << 10];
         var read = new byte[written.Length];
-        Random.Shared.NextBytes(written);
+        _random.NextBytes(written); // differs from what an earlier call left in these blocks
         Assert.Equal(NvmeStatus.Success, (await host.WriteAsync(8, written)).Status);
         Assert.Equal(NvmeStatus.Success, (await host.ReadAsync(8, read)).Status);
         Assert.True(written.AsSpan().SequenceEqual(read));
