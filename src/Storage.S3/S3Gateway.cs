@@ -115,7 +115,7 @@ public sealed partial class S3Gateway
     /// <param name="bucket">Its name.</param>
     /// <param name="cancellation">Gives up; what is left is done later.</param>
     /// <returns>When it was tried.</returns>
-    public ValueTask ReplicateOnceAsync(string bucket, CancellationToken cancellation) =>
+    internal ValueTask ReplicateOnceAsync(string bucket, CancellationToken cancellation) =>
         _background.Replicator.SendAsync(bucket, cancellation);
 
     /// <summary>Carries out buckets' lifecycle rules once.</summary>

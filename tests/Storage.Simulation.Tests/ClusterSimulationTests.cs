@@ -14,6 +14,32 @@ public sealed class ClusterSimulationTests
         FaultInterval = TimeSpan.FromSeconds(4),
     };
 
+    /// <summary>Paths that a short run of a few dozen seeds has to reach: the frequent ones, so that a mix that does
+    /// nothing is noticed at once.</summary>
+    private static readonly string[] s_requiredOfFewSeeds =
+    [
+        "fault.CrashOsd",
+        "fault.CrashAtEffect",
+        "fault.Partition",
+        "mon.leader_change",
+        "osd.authoritative_log_fetched",
+        "osd.backfill_finished",
+        "osd.backfill_started",
+        "osd.duplicate_after_failover",
+        "osd.interval_skipped_by_up_thru",
+        "osd.lease_wait_skipped",
+        "osd.lease_waited_out",
+        "osd.log_trimmed",
+        "osd.object_pulled",
+        "osd.pg_temp_served",
+        "osd.recovered_first",
+        "osd.stray_removed",
+        "osd.waited_for_active",
+        "osd.waited_for_min_size",
+        "osd.waited_for_object",
+        "osd.write_requeued",
+    ];
+
     // In this seed a monitor of the older build is removed just before the operator finishes the upgrade.
     [Fact]
     public void UpgradeIsNotFinishedWhileARemovedMonitorStillVotes()
@@ -92,7 +118,7 @@ public sealed class ClusterSimulationTests
     [Fact]
     [Sweep]
     public void AllFaultsTogetherLoseNothingAndReachTheRarePaths() =>
-        SeedSweep.Run(Scenario.Load("default"), 4, 60, StandardRuns.RequiredOfFewSeeds);
+        SeedSweep.Run(Scenario.Load("default"), 4, 60, s_requiredOfFewSeeds);
 
     // A seed takes the same course only in the same build, so it cannot keep a bug away. The test that is named beside
     // each of these forces what the seed met by chance.

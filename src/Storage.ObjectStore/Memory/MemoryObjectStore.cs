@@ -168,7 +168,7 @@ public sealed partial class MemoryObjectStore : IObjectStore, IWatchedStore, ISt
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
     /// <param name="failing">False to heal it.</param>
-    public void SetReadError(CollectionId collection, ObjectId id, bool failing = true)
+    internal void SetReadError(CollectionId collection, ObjectId id, bool failing = true)
     {
         if (failing)
         {

@@ -179,32 +179,6 @@ public static class StandardRuns
             .Order(StringComparer.Ordinal),
     ];
 
-    /// <summary>Paths that a short run of a few dozen seeds has to reach: the frequent ones, so that a mix that does
-    /// nothing is noticed at once.</summary>
-    public static IReadOnlyList<string> RequiredOfFewSeeds { get; } =
-    [
-        "fault.CrashOsd",
-        "fault.CrashAtEffect",
-        "fault.Partition",
-        "mon.leader_change",
-        "osd.authoritative_log_fetched",
-        "osd.backfill_finished",
-        "osd.backfill_started",
-        "osd.duplicate_after_failover",
-        "osd.interval_skipped_by_up_thru",
-        "osd.lease_wait_skipped",
-        "osd.lease_waited_out",
-        "osd.log_trimmed",
-        "osd.object_pulled",
-        "osd.pg_temp_served",
-        "osd.recovered_first",
-        "osd.stray_removed",
-        "osd.waited_for_active",
-        "osd.waited_for_min_size",
-        "osd.waited_for_object",
-        "osd.write_requeued",
-    ];
-
     /// <summary>Lists the paths of a list that were not reached.</summary>
     /// <param name="required">The list.</param>
     /// <param name="counts">What was reached.</param>

@@ -48,8 +48,6 @@ internal static class DhChapMessages
 
     public static ushort TransactionOf(ReadOnlySpan<byte> message) => ReadUInt16LittleEndian(message[4..]);
 
-    public static DhChapFailure ReasonOf(ReadOnlySpan<byte> failure) => (DhChapFailure)failure[7];
-
     public static byte[] Begin(DhChapMessage kind, ushort transaction, int length)
     {
         var message = new byte[length];

@@ -65,10 +65,12 @@ public static class HostAuthentication
                 await submit(Command(FabricsCommand.AuthenticationReceive, message), message)
             );
             return DhChapMessages.KindOf(message) == DhChapMessage.ControllerFailure
-                ? throw new AuthenticationException($"the controller has refused: {DhChapMessages.ReasonOf(message)}")
+                ? throw new AuthenticationException($"the controller has refused: {ReasonOf(message)}")
                 : message;
         }
     }
+
+    private static DhChapFailure ReasonOf(ReadOnlySpan<byte> failure) => (DhChapFailure)failure[7];
 
     private static AuthenticationException Malformed() => new("the controller has sent a malformed message");
 
