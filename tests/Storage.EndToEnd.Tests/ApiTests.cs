@@ -23,7 +23,7 @@ public sealed class ApiTests(ClusterFixture shared)
         (await shared.StorageAsync("volume", "backup", "target", "rm", "own")).Expect();
     }
 
-    [FactWith("curl", "qemu-io", "/usr/bin/python3")]
+    [FactWith("curl", "qemu-io", "/usr/bin/python3", "python:grpc", "python:google.protobuf")]
     [Trait("Length", "long")]
     public async Task ATenantDoesTheSameWithGrpcOverTlsAndReachesNothingElse()
     {

@@ -8,7 +8,7 @@ namespace Storage.EndToEnd.Tests;
 [Collection(ClusterCollection.Name)]
 public sealed class GuestTests(ClusterFixture cluster)
 {
-    [FactWith("qemu-img", "qemu-system-x86_64", "cpio")]
+    [FactWith("qemu-img", "qemu-system-x86_64", "cpio", Programs.DebianKernel)]
     [Trait("Length", "long")]
     public async Task ItsDiskIsNotTakenAwayAndItsGatewayMayRestart()
     {

@@ -96,7 +96,7 @@ public sealed class NbdTests(ClusterFixture cluster)
         }
     }
 
-    [FactWith("nbdfuse", "mkfs.ext4")]
+    [FactWith("nbdfuse", "mkfs.ext4", Programs.Root, Programs.Fuse, Programs.LoopDevices)]
     [Trait("Length", "long")]
     public async Task AVolumeIsMountedAsAFileSystem()
     {
@@ -116,15 +116,8 @@ public sealed class NbdTests(ClusterFixture cluster)
 
     private async Task MountAsync(params string[] arguments)
     {
-        string[] command =
-        [
-            .. Environment.IsPrivilegedProcess ? (string[])[] : ["sudo"],
-            "env",
-            $"STORAGE_CLUSTER={cluster.Data}",
-            Path.Combine(cluster.Root, "cluster/mount"),
-            .. arguments,
-        ];
-        (await Tool.RunAsync(command[0], command[1..])).Expect();
+        var environment = new Dictionary<string, string> { ["STORAGE_CLUSTER"] = cluster.Data };
+        (await Tool.RunAsync(environment, Path.Combine(cluster.Root, "cluster/mount"), arguments)).Expect();
     }
 
     [FactWith("nbdcopy")]

@@ -10,7 +10,7 @@ namespace Storage.EndToEnd.Tests;
 [Collection(ClusterCollection.Name)]
 public sealed class ProviderLoginTests(ClusterFixture cluster)
 {
-    [FactWith("chromium", "npm")]
+    [FactWith("chromium", Programs.Node, Programs.OidcPackage)]
     public async Task ATenantGoesFromItsProviderToASharedLinkAndIsOutWhenRemoved()
     {
         using JsonDocument endpoints = await ReadEndpointsAsync();
@@ -67,7 +67,7 @@ public sealed class ProviderLoginTests(ClusterFixture cluster)
         }
     }
 
-    [FactWith("chromium", "slapd", "ldapadd")]
+    [FactWith("chromium", Programs.DebianSlapd, "ldapadd")]
     [Trait("Length", "long")]
     public async Task AnOperatorLogsInByLdapAndTheAdministratorWhileItIsDown()
     {

@@ -6,6 +6,9 @@ namespace Storage.EndToEnd.Tests;
 [Collection(ClusterCollection.Name)]
 public sealed class S3Tests(ClusterFixture cluster)
 {
+    // Version 2, whatever else is installed.
+    private const string DebianAws = "/usr/bin/aws";
+
     [FactWith("aws")]
     public async Task AwsPutsAndGetsAMultipartObjectWhileAnOsdIsKilled()
     {
@@ -59,7 +62,7 @@ public sealed class S3Tests(ClusterFixture cluster)
         );
     }
 
-    [FactWith("aws")]
+    [FactWith(DebianAws)]
     public async Task AwsSyncsATreeBothWays()
     {
         await cluster.WholeAsync();
@@ -98,7 +101,7 @@ public sealed class S3Tests(ClusterFixture cluster)
         Assert.Empty((await DebianAwsAsync("s3", "sync", "--no-progress", tree, "s3://sync")).Expect().Output);
     }
 
-    [FactWith("aws")]
+    [FactWith(DebianAws)]
     [Trait("Length", "long")]
     public async Task AwsCopiesALargeObjectBetweenBuckets()
     {
@@ -120,7 +123,7 @@ public sealed class S3Tests(ClusterFixture cluster)
         );
     }
 
-    [FactWith("python:boto3")]
+    [FactWith(Programs.Boto)]
     public async Task BotoGoesOnAfterARefusedUploadAndPresignsAddresses()
     {
         const string Script = """
@@ -145,7 +148,7 @@ public sealed class S3Tests(ClusterFixture cluster)
         (await Tool.RunAsync(cluster.AwsEnvironment, "python3", "-c", Script, cluster.S3)).Expect();
     }
 
-    [TheoryWith("aws", "s3cmd", "restic", "s3fs")]
+    [TheoryWith("aws", "s3cmd", "restic")]
     [Trait("Length", "long")]
     [InlineData(
         "s3cmd",
@@ -162,14 +165,21 @@ public sealed class S3Tests(ClusterFixture cluster)
             restic restore latest --target out
             """
     )]
-    [InlineData(
-        "s3fs",
-        """
+    public Task AToolStoresATreeWhileItsGatewayAndAnOsdAreKilled(string bucket, string script) =>
+        StoreATreeDuringKillsAsync(bucket, script);
+
+    [FactWith("aws", "s3fs", Programs.Fuse)]
+    [Trait("Length", "long")]
+    public Task AMountedBucketStoresATreeWhileItsGatewayAndAnOsdAreKilled() =>
+        StoreATreeDuringKillsAsync(
+            "s3fs",
+            """
             mkdir mounted; s3fs s3fs mounted -o "url=$S3,use_path_request_style,retries=20"; trap 'umount mounted' EXIT
             for file in in/*; do cp "$file" mounted; sleep 0.5; done; cp mounted/* out
             """
-    )]
-    public async Task AToolStoresATreeWhileItsGatewayAndAnOsdAreKilled(string bucket, string script)
+        );
+
+    private async Task StoreATreeDuringKillsAsync(string bucket, string script)
     {
         await cluster.WholeAsync();
         string folder = cluster.TempFile(bucket);
@@ -200,9 +210,8 @@ public sealed class S3Tests(ClusterFixture cluster)
 
     private Task<Tool.Result> AwsAsync(params string[] arguments) => AwsAsync(cluster.AwsEnvironment, arguments);
 
-    // Version 2, whatever else is installed.
     private Task<Tool.Result> DebianAwsAsync(params string[] arguments) =>
-        Tool.RunAsync(cluster.AwsEnvironment, "/usr/bin/aws", ["--endpoint-url", cluster.S3, .. arguments]);
+        Tool.RunAsync(cluster.AwsEnvironment, DebianAws, ["--endpoint-url", cluster.S3, .. arguments]);
 
     private Task<Tool.Result> AwsAsync(IReadOnlyDictionary<string, string> environment, params string[] arguments) =>
         Tool.RunAsync(environment, "aws", ["--endpoint-url", cluster.S3, .. arguments]);

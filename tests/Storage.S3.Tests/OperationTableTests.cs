@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics;
 using System.Text.RegularExpressions;
 using Microsoft.Extensions.Logging;
@@ -29,24 +28,38 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
             print(name, operation.http["method"], target, *wanted["header"])
         """;
 
+    private static IEnumerable<string> Known =>
+        File.ReadLines(Checkout.PathOf("tests/vectors/s3/operations.txt")).Where(line => line[0] != '#');
+
+    private static IEnumerable<string> Served =>
+        Known.Where(line => Enum.IsDefined(typeof(S3Action), line.Split(' ')[0]));
+
     [Fact]
     public async Task EveryOperationOfTheApiIsServedOrRefusedByName()
     {
-        string bucket = await gateway.NewBucketAsync();
-        await gateway.PutAsync(bucket, "k", "content");
-        string[] known =
-        [
-            .. File.ReadLines(Checkout.PathOf("tests/vectors/s3/operations.txt")).Where(line => line[0] != '#'),
-        ];
-        string[] served = [.. known.Where(line => Enum.IsDefined(typeof(S3Action), line.Split(' ')[0]))];
         Assert.Equal(
             Enum.GetNames<S3Action>().Order(),
-            served.Select(line => line.Split(' ')[0]).Append(nameof(S3Action.ListenBucketNotification)).Order()
+            Served.Select(line => line.Split(' ')[0]).Append(nameof(S3Action.ListenBucketNotification)).Order()
         );
+        await AssertServedOrRefusedAsync(Known);
+    }
+
+    [FactWith(Programs.Boto)]
+    public async Task EveryOtherOperationOfTheInstalledSdkIsServedOrRefusedByName()
+    {
+        string[] operations = await OperationsOfTheSdkAsync();
+        Assert.NotEmpty(operations);
+        await AssertServedOrRefusedAsync(operations.Except(Known));
+    }
+
+    private async Task AssertServedOrRefusedAsync(IEnumerable<string> operations)
+    {
+        string bucket = await gateway.NewBucketAsync();
+        await gateway.PutAsync(bucket, "k", "content");
 
         // Some operations have an older name, too.
-        HashSet<string> requests = [.. served.Select(line => line[line.IndexOf(' ', StringComparison.Ordinal)..])];
-        foreach (string line in known.Union(await OperationsOfTheSdkAsync()))
+        HashSet<string> requests = [.. Served.Select(line => line[line.IndexOf(' ', StringComparison.Ordinal)..])];
+        foreach (string line in operations)
         {
             if (requests.Contains(line[line.IndexOf(' ', StringComparison.Ordinal)..]))
             {
@@ -207,7 +220,7 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
         );
     }
 
-    /// <summary>The operations of botocore; none where it is not installed.</summary>
+    /// <summary>The operations of botocore.</summary>
     private static async Task<string[]> OperationsOfTheSdkAsync()
     {
         var start = new ProcessStartInfo("python3", ["-c", ListOfTheSdk])
@@ -215,21 +228,11 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        try
-        {
-            using Process python = Process.Start(start)!;
-            Task<string> errors = python.StandardError.ReadToEndAsync();
-            string output = await python.StandardOutput.ReadToEndAsync();
-            await python.WaitForExitAsync();
-            Assert.True(
-                python.ExitCode == 0 || (await errors).Contains("ModuleNotFoundError", StringComparison.Ordinal),
-                await errors
-            );
-            return output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        }
-        catch (Win32Exception)
-        {
-            return []; // no Python either
-        }
+        using Process python = Process.Start(start)!;
+        Task<string> errors = python.StandardError.ReadToEndAsync();
+        string output = await python.StandardOutput.ReadToEndAsync();
+        await python.WaitForExitAsync();
+        Assert.True(python.ExitCode == 0, await errors);
+        return output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
     }
 }

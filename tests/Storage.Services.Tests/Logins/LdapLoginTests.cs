@@ -10,7 +10,7 @@ namespace Storage.Services.Tests.Logins;
 
 public sealed class LdapLoginTests
 {
-    [FactWith("slapd", "ldapadd")]
+    [FactWith(Programs.DebianSlapd, "ldapadd")]
     public async Task EachTransportAndEachWayToGroupsLetsAMemberIn()
     {
         await using Slapd slapd = await Slapd.StartAsync();
@@ -29,7 +29,7 @@ public sealed class LdapLoginTests
         }
     }
 
-    [FactWith("slapd", "ldapadd")]
+    [FactWith(Programs.DebianSlapd, "ldapadd")]
     public async Task EmptyPasswordsFilterCharactersAndGuessesAreRefused()
     {
         await using Slapd slapd = await Slapd.StartAsync();
@@ -54,7 +54,7 @@ public sealed class LdapLoginTests
         await world.LogInAsync("anna", Slapd.Password);
     }
 
-    [TheoryWith("slapd", "ldapadd")]
+    [TheoryWith(Programs.DebianSlapd, "ldapadd")]
     [InlineData($"dn: {Slapd.Anna}\nchangetype: delete")]
     [InlineData($"dn: {Slapd.Ops}\nchangetype: modify\ndelete: member\nmember: {Slapd.Anna}")]
     [InlineData($"dn: {Slapd.Anna}\nchangetype: modify\nreplace: userPassword\nuserPassword: new")]
@@ -71,7 +71,7 @@ public sealed class LdapLoginTests
         Assert.True(session.HasEnded);
     }
 
-    [FactWith("slapd", "ldapadd")]
+    [FactWith(Programs.DebianSlapd, "ldapadd")]
     public async Task TheReviewFollowsTheDirectoryButNotAWrongSearch()
     {
         const string Modify = $"dn: {Slapd.Anna}\nchangetype: modify\n";

@@ -15,6 +15,8 @@ internal sealed class Slapd : IAsyncDisposable
     public const string Anna = "cn=Anna (ops),o=test";
     public const string Ops = "cn=ops,o=test";
     public const string Password = "everybody's password";
+    public const string Schemas = "/etc/ldap/schema";
+    public const string Modules = "/usr/lib/ldap";
 
     private const string Entries = $"""
         dn: {Suffix}
@@ -58,10 +60,10 @@ internal sealed class Slapd : IAsyncDisposable
         File.WriteAllText(
             $"{_folder}/slapd.conf",
             $"""
-            include /etc/ldap/schema/core.schema
-            include /etc/ldap/schema/cosine.schema
-            include /etc/ldap/schema/inetorgperson.schema
-            modulepath /usr/lib/ldap
+            include {Schemas}/core.schema
+            include {Schemas}/cosine.schema
+            include {Schemas}/inetorgperson.schema
+            modulepath {Modules}
             moduleload back_mdb
             moduleload memberof
             moduleload ppolicy
