@@ -371,12 +371,19 @@ public sealed class VolumeSession : IDisposable
         }
     }
 
-    private bool AdmitWrite() => Allowed == Access.All && (_hasWritten || AdmitFirstWrite());
-
-    private bool AdmitFirstWrite()
+    private bool AdmitWrite()
     {
-        _hasWritten = true;
-        _writers = IsVhostGuest || HasEnded || _open is null ? null : OtherWriters.Join(_open.Volume);
+        if (Allowed != Access.All)
+        {
+            return false;
+        }
+
+        if (!_hasWritten)
+        {
+            _hasWritten = true;
+            _writers = IsVhostGuest || HasEnded || _open is null ? null : OtherWriters.Join(_open.Volume);
+        }
+
         return true;
     }
 

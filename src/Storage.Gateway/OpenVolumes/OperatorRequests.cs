@@ -45,8 +45,8 @@ internal sealed class OperatorRequests
         List<VolumeSession> asked = open.Sessions.FindAll(session => open.IsMoving || !session.FollowsResize);
         asked.ForEach(session => session.AskToReconnect());
 
-        // Such a guest stays connected, and a tenant who has resized the volume could not tell the gateway.
-        if (!open.IsMoving && open.Sessions.Exists(session => session.IsVhostGuest))
+        // The others stay connected, and a tenant who has resized the volume could not tell the gateway.
+        if (!open.IsMoving && open.Sessions.Exists(session => session.FollowsResize))
         {
             open.Volume.Failures.Watch(RefreshAsync(open));
         }

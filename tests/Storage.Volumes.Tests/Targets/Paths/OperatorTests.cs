@@ -31,6 +31,25 @@ public sealed class OperatorTests
             }
         );
 
+    // A tenant may change the header, but may not call the gateways.
+    [Fact]
+    public void A_reconnect_shows_hosts_a_size_of_which_their_gateways_were_not_told() =>
+        Run(
+            async (a, b) =>
+            {
+                var sizes = new List<long>();
+                Array.ForEach([a, b], path => path.Resized += sizes.Add);
+                await _world.Store.Headers.ChangeHeaderAsync(Disk, header => header with { Size = 128 << 20 }, default);
+                await _world.WaitAsync(1);
+                Assert.Empty(sizes);
+
+                await _world.Store.Openers.ReconnectAsync(Disk);
+                await _world.WaitAsync(1);
+                Assert.Equal([128 << 20, 128 << 20], sizes);
+                Assert.Equal(TargetStatus.Ok, await b.FillAsync(64 << 20, 2));
+            }
+        );
+
     [Fact]
     public void Snapshots_leave_the_paths_alone() =>
         Run(
