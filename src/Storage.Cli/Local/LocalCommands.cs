@@ -88,7 +88,7 @@ internal static class LocalCommands
     public static Command Daemon() =>
         StorageCommand.Group(
             "daemon",
-            "Starts and stops single daemons of a local cluster.",
+            "Starts and stops single daemons of a node or a local cluster.",
             Control(
                 "start",
                 "Starts daemons that do not run, and waits until they are ready.",

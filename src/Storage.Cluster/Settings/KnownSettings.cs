@@ -407,7 +407,7 @@ public static class KnownSettings
             Number(0, 1000, "of a quota"),
             "1",
             "data in a namespace's trash and removed parents that does not count against its "
-                + "[quota](../use/volumes.md#namespaces)",
+                + "[quota](../operate/quotas.md#namespace-quotas)",
             "A tenant can replace all its volumes, and still get the old ones back."
         );
 
