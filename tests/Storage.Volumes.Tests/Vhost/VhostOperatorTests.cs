@@ -182,10 +182,25 @@ public sealed class VhostOperatorTests : IDisposable
         _keys.IsWrong = true;
         guest.Connect().Start();
         Until(() => _world.StateOf(export).Problem is not null);
-        _world.Run(() => RollBackAsync(volume.Name));
+        _world.Run(() => AddSnapshotAsync(volume.Name));
+        Until(TryRollBack);
         _keys.IsWrong = false;
         Assert.Equal(1, guest.Rings[0].Run(Write, 0, Pattern(4096, 2)));
         Assert.Contains("replaced its data", _world.StateOf(export).Problem);
+
+        // The volume is open for the guest during each try of its key, so the rollback needs a pause between two.
+        bool TryRollBack()
+        {
+            try
+            {
+                _world.Run(() => RollBackToSnapshotAsync(volume.Name));
+                return true;
+            }
+            catch (VolumeException e) when (e.Problem == VolumeProblem.InUse)
+            {
+                return false;
+            }
+        }
     }
 
     [Fact]
@@ -231,8 +246,14 @@ public sealed class VhostOperatorTests : IDisposable
         Until(() => _world.Gateway.Loops.Volumes == 0);
     }
 
-    // The cluster in memory has no snapshots, so only the header gets one, and the data objects stay as they are.
     private async Task RollBackAsync(VolumeName name)
+    {
+        await AddSnapshotAsync(name);
+        await RollBackToSnapshotAsync(name);
+    }
+
+    // The cluster in memory has no snapshots, so only the header gets one, and the data objects stay as they are.
+    private async Task AddSnapshotAsync(VolumeName name)
     {
         VolumeInfo info = await Store.GetAsync(name);
         ClusterMap map = _world.Gateway.Client.Map!;
@@ -245,6 +266,10 @@ public sealed class VhostOperatorTests : IDisposable
             header => header with { Snapshots = header.Snapshots.Add(snapshot) },
             default
         );
+    }
+
+    private async Task RollBackToSnapshotAsync(VolumeName name)
+    {
         _world.Gateway.Client.Fault = (_, target, operation) =>
             VhostWorld.IsDataWrite(target, operation) ? ResultCode.NotFound : ResultCode.Ok;
         await Store.RollBackAsync(name with { Snapshot = "s" });
