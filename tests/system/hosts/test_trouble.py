@@ -156,6 +156,27 @@ class Trouble(HostsCase):
         self.join_again()
         self.assertEqual(4, len(self.ask(1, "mon status")["quorum"]))
 
+    def test_two_of_three_monitors_die_with_their_nodes(self) -> None:
+        """The steps of docs/operate/lost-node.md."""
+        self.fill("--hosts", "5")
+        for host in "host2", "host3":
+            self.hosts("reinstall", host)
+        rebuild = "storage mon rebuild --from-osds"
+        self.on(1, "storage daemon stop mon.host1")
+        self.refused(1, rebuild, "no answer from osd.1")
+        self.on(1, f"{rebuild} --yes-i-really-mean-it")
+        until("the dead OSDs to be marked down", lambda: self.ask(1, "status")["osds"]["up"] == 3)
+        self.on(1, "storage auth rm node.host2; storage auth rm node.host3")
+        join = self.on(1, "storage token create")
+        for host in 4, 5:
+            self.on(host, f"storage node stop; {join}")
+        for host in 4, 5:
+            self.on(1, f"storage auth caps node.host{host} --allow monitor")
+            self.on(host, "storage join")
+        self.on(1, "storage osd out 1; storage osd out 2; storage node rm host2; storage node rm host3")
+        self.whole(5)
+        self.assertEqual(3, len(self.ask(1, "mon status")["quorum"]))
+
     def test_an_export_is_imported_on_a_new_machine(self):
         self.boot("--bare")
         join = self.on(1, f"storage cluster create --address {self.address(1)} --mons 1").strip()
