@@ -4,7 +4,7 @@ using Xunit;
 
 namespace Storage.Simulation.Tests;
 
-/// <summary>The short scenarios in <c>cluster/faults/simulation</c>, which are dense in faults of disks.</summary>
+/// <summary>The scenarios in <c>cluster/faults/simulation</c>, most of which are dense in faults of disks.</summary>
 public sealed class ScenarioFileSimulationTests
 {
     [Theory]
@@ -100,6 +100,15 @@ public sealed class ScenarioFileSimulationTests
     [Fact]
     public void APgBetweenTwoLeasesStillHasItsObjects() =>
         Assert.Contains("osd.lease_missing", RunOnTiers("filling-disks", 276331158).Coverage.Keys);
+
+    // In this seed a link has lost packets, and the monitors' verdict comes 12 s after the network has healed.
+    [Fact]
+    public void AnOsdThatIsSetAsideForAPastLossOfPacketsReturns()
+    {
+        SimulationResult result = Run("sim-bad-cables", 926861959);
+
+        Assert.Equal((1, 1), (result.Coverage["check.links_recover"], result.Coverage["mon.set_aside"]));
+    }
 
     private static SimulationResult RunOnTiers(string file, ulong seed) =>
         Run(Load(file) with { Tiers = [TierShape.Parse("2+1"), TierShape.Parse("3")] }, seed);

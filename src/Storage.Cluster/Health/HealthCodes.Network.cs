@@ -19,7 +19,8 @@ public static partial class HealthCodes
             "NETWORK_LINK_BAD",
             "A link loses packets, drops large frames, or carries nothing between two OSDs that both run.",
             "Check routes and firewalls, compare the MTU of the hosts and switches, and look for errors with "
-                + "`ip -s link`. A busy machine does not count as a bad link.\n\n"
+                + "`ip -s link`. A busy machine does not count as a bad link. A link counts as bad until about 40 "
+                + "seconds after its last losses, so an OSD may still be marked down in that time.\n\n"
                 + "| bad links | what the cluster does |\n"
                 + "|---|---|\n"
                 + "| from an OSD to several hosts | It marks the OSD down if the PGs can spare it, and takes it "

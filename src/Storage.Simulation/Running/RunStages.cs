@@ -1,3 +1,5 @@
+using Storage.Cluster;
+using Storage.Monitor.Status;
 using Storage.S3;
 using Storage.Simulation.Buckets;
 using Storage.Simulation.Checking;
@@ -467,7 +469,19 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             "an operator's command without an answer"
         );
         clock.Await(IsAtRest, deadline, "not clean");
+
+        // Probes remember lost packets for half a minute, and until then the monitors may still set an OSD aside.
+        if (NamesBadLink())
+        {
+            cluster.Coverage.Count("check.links_recover");
+            clock.Await(() => IsAtRest() && !NamesBadLink(), deadline, "not clean with sound links");
+        }
+
         return !_lost.IsOutrun();
+
+        bool NamesBadLink() =>
+            !_lost.IsOutrun()
+            && cluster.Leader!.Daemon!.Health().Checks.Any(finding => finding.Is(HealthCodes.NetworkLinkBad));
 
         bool IsOutrun()
         {
