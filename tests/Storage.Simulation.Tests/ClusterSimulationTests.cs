@@ -101,6 +101,9 @@ public sealed class ClusterSimulationTests
     [InlineData("full", 6)]
     [InlineData("beyond", 8)]
     [InlineData("monitors", 10)]
+    [InlineData("links", 2)]
+    [InlineData("salvage", 4)]
+    [InlineData("upkeep", 2)]
     public void EachKindOfFaultLosesNothingAndEverythingConverges(string name, int seeds) =>
         SeedSweep.Run(Scenario.Load(name), 1, seeds);
 

@@ -35,6 +35,17 @@ public sealed class ScenarioTests
     }
 
     [Fact]
+    public void TheSoaksRunFreshSeedsOfEveryMix()
+    {
+        string script = File.ReadAllText(Checkout.PathOf("tests/soak"));
+        string[] Words(string after, string before) =>
+            script.Split(after)[1].Split(before)[0].Split(' ', '\n', '(', ')');
+
+        string[] soaked = [.. Words("\nseeds() {", "\n}"), .. Words("\nnarrow-mixes() {", "\n}")];
+        Assert.Empty(Scenario.Named.Select(mix => mix.Name).Except(soaked));
+    }
+
+    [Fact]
     public void AWrittenScenarioReplaysTheRunExactly()
     {
         Scenario scenario = new() { Duration = TimeSpan.FromSeconds(8), FaultInterval = TimeSpan.FromSeconds(2) };

@@ -34,11 +34,8 @@ internal static class Effort
     /// <param name="sample">How many a short run tries.</param>
     /// <param name="full">How many a full run tries.</param>
     /// <param name="first">The first of the fixed seeds.</param>
-    public static int[] Seeds(int sample, int full, int first = 1)
-    {
-        int count = IsFull ? full : sample;
-        return [.. Enumerable.Range(first, count), .. FreshSeed is { } fresh ? Enumerable.Range(fresh, count) : []];
-    }
+    public static int[] Seeds(int sample, int full, int first = 1) =>
+        [.. SeedsOfEveryRun(IsFull ? full : sample, first)];
 
     /// <summary>The seeds of a test that tries as many in a short run as in a full one, and so needs no
     /// <see cref="SweepAttribute"/>. A soak's fresh seeds follow the fixed ones.</summary>
