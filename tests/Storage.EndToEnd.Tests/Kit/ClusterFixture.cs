@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
 using Amazon.Runtime;
@@ -13,7 +12,7 @@ namespace Storage.EndToEnd.Tests.Kit;
 public sealed class ClusterFixture : IAsyncLifetime
 {
     private static readonly TimeSpan s_healthPatience = TimeSpan.FromSeconds(90);
-    private static readonly TcpListener s_claim = ClaimPorts();
+    private static readonly TcpListener s_claim = PortBlock.Claim();
 
     public string Root => Checkout.Root;
 
@@ -22,7 +21,7 @@ public sealed class ClusterFixture : IAsyncLifetime
     public string Data => Path.Combine(Folder, "cluster");
 
     /// <summary>The first of 99 ports that no other run of these tests takes.</summary>
-    public int PortBase => ((IPEndPoint)s_claim.LocalEndpoint).Port - 99;
+    public int PortBase => PortBlock.FirstOf(s_claim);
 
     /// <summary>URI of the gateway, without an export's name.</summary>
     public string Nbd { get; private set; } = "";
@@ -250,24 +249,6 @@ public sealed class ClusterFixture : IAsyncLifetime
 
     private async Task ExpectAsync(string verb, string[] daemons) =>
         (await StorageAsync(["daemon", verb, .. daemons, "--yes-i-really-mean-it"])).Expect();
-
-    // Who listens on the last of a hundred ports has them all. They lie below those of outgoing connections.
-    private static TcpListener ClaimPorts()
-    {
-        for (int tried = 0; ; tried++)
-        {
-            var claim = new TcpListener(IPAddress.Loopback, 12099 + ((Environment.ProcessId + tried) % 200 * 100));
-            try
-            {
-                claim.Start();
-                return claim;
-            }
-            catch (SocketException) when (tried < 200)
-            {
-                claim.Dispose();
-            }
-        }
-    }
 }
 
 [CollectionDefinition(Name)]

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using System.Text.Json.Nodes;
@@ -7,17 +6,14 @@ using Storage.Tests.Kit.Tools;
 
 namespace Storage.Fuzz.Tests.Kit;
 
-/// <summary>A real cluster on loopback that the tests start for themselves, on the 40 ports from <c>PORT_BASE</c> or
-/// on free ones.</summary>
+/// <summary>A real cluster on loopback that the tests start for themselves.</summary>
 #pragma warning disable CA1001 // xunit calls DisposeAsync
 public sealed class FuzzedCluster : IAsyncLifetime
 #pragma warning restore CA1001
 {
-    private const int PortCount = 40;
-
     private readonly string _root = Checkout.Root;
     private readonly string _data = Directory.CreateTempSubdirectory("storage-fuzz-").FullName;
-    private readonly TcpListener _sink = ClaimPorts();
+    private readonly TcpListener _sink = PortBlock.Claim();
     private Bystander? _bystander;
     private bool _hasFindings;
 
@@ -35,7 +31,7 @@ public sealed class FuzzedCluster : IAsyncLifetime
     {
         _ = HangUpAsync();
         (await Tool.BuildAsync(Path.Combine(_root, "cluster/build"))).Expect();
-        string[] making = ["--data", _data, "--port-base", $"{SinkPort + 1 - PortCount}", "--osd-size", "1GiB"];
+        string[] making = ["--data", _data, "--port-base", $"{PortBlock.FirstOf(_sink)}", "--osd-size", "1GiB"];
         (await Tool.RunAsync(Path.Combine(_root, "cluster/up"), making)).Expect();
         Endpoints = await JsonAsync("endpoints");
         Daemons = [.. (await JsonAsync("daemons")).AsArray().Select(entry => new WatchedDaemon(entry!))];
@@ -89,26 +85,6 @@ public sealed class FuzzedCluster : IAsyncLifetime
         return goesOn;
 
         bool AllRun() => Daemons.Count(daemon => daemon.Inspect(session)) == Daemons.Length;
-    }
-
-    // Who listens on the last of the ports has them all. They lie above those that the released data names, and
-    // below those of the other end-to-end tests.
-    private static TcpListener ClaimPorts()
-    {
-        string? wanted = Environment.GetEnvironmentVariable("PORT_BASE");
-        for (int first = int.Parse(wanted ?? "11200", CultureInfo.InvariantCulture); ; first += PortCount)
-        {
-            var claim = new TcpListener(IPAddress.Loopback, first + PortCount - 1);
-            try
-            {
-                claim.Start();
-                return claim;
-            }
-            catch (SocketException) when (wanted is null && first < 11900)
-            {
-                claim.Dispose();
-            }
-        }
     }
 
     // Ends with an exception when the listener is disposed of.

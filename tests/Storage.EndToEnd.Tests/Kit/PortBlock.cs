@@ -1,0 +1,39 @@
+using System.Globalization;
+using System.Net;
+using System.Net.Sockets;
+
+namespace Storage.EndToEnd.Tests.Kit;
+
+/// <summary>Keeps the clusters of tests apart: who listens on the last of a hundred ports has them all.</summary>
+internal static class PortBlock
+{
+    private const int Length = 100;
+
+    /// <summary>Claims a block among the 1000 ports from <c>PORT_BASE</c>, which are a soak's own. Without that
+    /// variable the block lies above the ports of the released data, and below those of outgoing connections.</summary>
+    /// <returns>The listener on the last port. The claim ends with it.</returns>
+    /// <exception cref="SocketException">All blocks are claimed.</exception>
+    public static TcpListener Claim()
+    {
+        (int first, int blocks) = Environment.GetEnvironmentVariable("PORT_BASE") is { Length: > 0 } given
+            ? (int.Parse(given, CultureInfo.InvariantCulture), 10)
+            : (12000, 200);
+        for (int tried = 0; ; tried++)
+        {
+            int block = (Environment.ProcessId + tried) % blocks;
+            var claim = new TcpListener(IPAddress.Loopback, first + (block * Length) + Length - 1);
+            try
+            {
+                claim.Start();
+                return claim;
+            }
+            catch (SocketException) when (tried < blocks)
+            {
+                claim.Dispose();
+            }
+        }
+    }
+
+    /// <summary>The first port of a claimed block.</summary>
+    public static int FirstOf(TcpListener claim) => ((IPEndPoint)claim.LocalEndpoint).Port + 1 - Length;
+}
