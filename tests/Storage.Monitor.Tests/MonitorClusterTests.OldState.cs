@@ -107,6 +107,19 @@ public sealed partial class MonitorClusterTests
         Assert.NotNull(CreatePool("vms").FindPool("vms"));
     }
 
+    [Theory]
+    [InlineData(ulong.MaxValue)]
+    [InlineData(1UL << 32)] // its lower half is osd.0
+    [InlineData(1UL << 24)]
+    public void AClaimUnderANumberThatNoOsdCanHaveHaltsNothing(ulong id)
+    {
+        Claim(EntityKind.Osd, id, new MapStamp(new Epoch(5000), 1, 1));
+        Wait(6);
+
+        Assert.Empty(HealthDetail("MON_STATE_OLD"));
+        Assert.NotNull(CreatePool("vms").FindPool("vms"));
+    }
+
     [Fact]
     public void OneStrayOsdIsKeptOutAndHaltsNothing()
     {

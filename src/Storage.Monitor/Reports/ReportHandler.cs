@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
+using Storage.Crush;
 using Storage.Messaging;
 using Storage.Messaging.Links;
 using Storage.Monitor.Quorum;
@@ -102,7 +103,8 @@ internal sealed class ReportHandler(
             case MessageType.LinkReport:
                 links.Note(sender.ToString(), sender, LinkReport.Decode(body), context.Loop.Now);
                 break;
-            case MessageType.MapClaim:
+            case MessageType.MapClaim when message.Origin is { Kind: EntityKind.Osd, Id: < CrushMap.MostDevices }:
+                // The map cannot vouch for the sender, because restored monitors lack the OSDs that were added later.
                 history.OnUnknownMap(sender, MapClaim.Decode(body).Stamp);
                 break;
             case MessageType.OsdBoot when OsdBoot.Decode(body) is var boot && boot.Osd == sender:
