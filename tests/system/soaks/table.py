@@ -109,8 +109,9 @@ def soaks(seed: int) -> list[Soak]:
             "fuzz",
             "[MINUTES] [SEED] [PORT…]",
             "Sends extreme sessions to nbd, nvme, s3, admin, api, web, osd and monitor, and within one process to "
-            "osd-core, osd-peers, osd-shards, osd-shard-peers, osd-mover and monitor-core: by default for 10 minutes.",
-            [Run(13, [10, seed])],
+            "osd-core, osd-peers, osd-shards, osd-shard-peers, osd-mover and monitor-core: by default for 10 minutes "
+            "each, and as many at once as there are cores.",
+            [Run(25, [3, seed])],
             [disk(10)],
         ),
         Soak(
