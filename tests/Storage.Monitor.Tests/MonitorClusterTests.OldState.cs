@@ -120,8 +120,10 @@ public sealed partial class MonitorClusterTests
         Assert.NotNull(CreatePool("vms").FindPool("vms"));
     }
 
-    [Fact]
-    public void OneStrayOsdIsKeptOutAndHaltsNothing()
+    [Theory]
+    [InlineData(0)]
+    [InlineData(28)] // as OSDs are that wait before they boot again
+    public void OneStrayOsdIsKeptOutAndHaltsNothing(int secondsThatOthersAreSilent)
     {
         for (int id = 0; id < 2; id++)
         {
@@ -134,6 +136,7 @@ public sealed partial class MonitorClusterTests
             new FakeOsd(_network, id, 55).Connect(_nodes[0].Options.Self.Address);
         }
 
+        Wait(secondsThatOthersAreSilent);
         Claim(EntityKind.Osd, 2, new MapStamp(new Epoch(2), 1, 1));
         Wait(4);
 

@@ -16,6 +16,9 @@ internal sealed class HistoryGuard(MonitorContext context, RaftDriver driver)
 
     private static readonly TimeSpan s_remembered = TimeSpan.FromSeconds(10);
 
+    // An OSD that is marked down again and again is silent for so long before it asks to come up.
+    private static readonly TimeSpan s_longestBootDelay = TimeSpan.FromSeconds(30);
+
     // A new leader may hear of a stray OSD before the others have reported.
     private static readonly TimeSpan s_firstReports = TimeSpan.FromSeconds(3);
 
@@ -54,15 +57,13 @@ internal sealed class HistoryGuard(MonitorContext context, RaftDriver driver)
     {
         TimeSpan now = context.Loop.Now;
         MapLeader leader = context.Leader;
-        int followers =
-            _dissenters.Count == 0
-                ? 0
-                : _heard.Count(osd => now - osd.Value < s_remembered && !_dissenters.ContainsKey(osd.Key));
+        int reporting = CountFollowers(s_remembered),
+            followers = CountFollowers(s_longestBootDelay + s_remembered);
 
         // Without followers nothing is forgotten: to stop all OSDs does not make the monitors right.
         foreach ((int osd, (Epoch _, TimeSpan at)) in _dissenters.ToArray())
         {
-            if (!leader.IsLeading || (followers > 0 && now - at > s_remembered))
+            if (!leader.IsLeading || (reporting > 0 && now - at > s_remembered))
             {
                 _dissenters.Remove(osd);
             }
@@ -101,6 +102,11 @@ internal sealed class HistoryGuard(MonitorContext context, RaftDriver driver)
                 + "monitors and the other OSDs instead, and run 'storage mon rebuild --from-osds'"
         );
     }
+
+    private int CountFollowers(TimeSpan heardWithin) =>
+        _dissenters.Count == 0
+            ? 0
+            : _heard.Count(osd => context.Loop.Now - osd.Value < heardWithin && !_dissenters.ContainsKey(osd.Key));
 
     private IEnumerable<string> Describe() =>
         _dissenters.Select(osd => $"osd.{osd.Key} has a map of epoch {osd.Value.Epoch} that the monitors do not know");
