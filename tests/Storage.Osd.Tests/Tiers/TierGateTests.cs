@@ -152,6 +152,38 @@ public sealed class TierGateTests
         Assert.Equal(ResultCode.Invalid, result);
     }
 
+    [Fact]
+    public void A_record_that_both_holds_and_forwards_an_object_is_refused()
+    {
+        var cluster = new OsdCluster(3);
+        long tier = cluster.AddTier();
+        cluster.WaitClean();
+        cluster.Write(Name, s_data);
+        PoolTiering tiering = cluster.Monitor.Map.FindPool(Pool)!.Tiering!;
+
+        ResultCode result = cluster.Loop.Run(ForwardAsync, s_limit);
+
+        Assert.Equal(ResultCode.Ok, cluster.Write(Name, s_data));
+        Assert.Equal(ResultCode.NotSupported, result);
+
+        async Task<ResultCode> ForwardAsync()
+        {
+            TierRecord held = (await new TierObject(cluster.Client, tiering, Name, default).OutlineAsync(Pool)).Record;
+            var swap = new RecordSwap(held, held with { Forward = new ObjectPlace(tier, 77) })
+            {
+                Planned = tiering.Changed,
+            };
+            using OperationResult answer = await cluster.Client.ExecuteAsync(
+                Pool,
+                Name,
+                new ObjectOperation().Add(OperationCode.SwapTierRecord, value: swap.Encode()),
+                new OperationContext { MoverPlace = new ObjectPlace(Pool, 0) },
+                CancellationToken.None
+            );
+            return answer.Result;
+        }
+    }
+
     private static void DrainDirectory(OsdCluster cluster)
     {
         cluster.EditTiers(tiering =>

@@ -37,9 +37,11 @@ internal readonly record struct RecordSwap(TierRecord Expected, TierRecord Next)
         : Next.Generation != 0 ? BeginsStay
         : EndsStay;
 
-    // A copy that counts never becomes an arriving one again, and only an object at rest begins to leave.
+    // A copy that counts never becomes an arriving one again, and forwards nowhere. Only an object at rest begins to
+    // leave.
     private bool KeepsStay =>
         (Expected.IsArriving || !Next.IsArriving)
+        && (Next.Generation == 0 || Next.IsArriving || Next.Forward == default)
         && (Next.Leaving == 0 || (Expected.IsAtRest && Next.Leaving != Next.Generation));
 
     // A generation enters a tier as an arriving copy, and never in place of another.
