@@ -1,4 +1,5 @@
 using Storage.Messaging;
+using Storage.Messaging.Tcp;
 using Storage.Reactor;
 using Storage.Wire;
 
@@ -23,7 +24,10 @@ internal sealed record PeerMessage(MessageType Type, byte[] Body)
     {
         PageBuffer? buffer = Data.Length == 0 ? null : BufferPool.Shared.Rent(Data.Length);
         Data.CopyTo(buffer is null ? default : buffer.Span);
-        connection.Send(Type, Body, buffer?.Slice(0, Data.Length) ?? default(BufferSegment));
+
+        // No frame carries more. The fuzzers of real ports try frames that announce more.
+        int length = Math.Min(Body.Length, FrameHeader.BodyLimit((ushort)Type));
+        connection.Send(Type, Body.AsSpan(0, length), buffer?.Slice(0, Data.Length) ?? default(BufferSegment));
         buffer?.Release();
     }
 
