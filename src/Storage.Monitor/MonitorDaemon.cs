@@ -69,6 +69,8 @@ public sealed class MonitorDaemon : IDisposable
     /// <summary>The newest map applied here, or null before the cluster was founded.</summary>
     public ClusterMap? Map => _context.Map;
 
+    internal Guid Fsid => _context.Options.Fsid;
+
     /// <summary>Whether this monitor leads and has applied all that earlier leaders had committed.</summary>
     public bool IsLeader => _context.Leader.IsLeading;
 

@@ -123,6 +123,26 @@ public sealed class DaemonTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
+    public async Task AStoppedClustersCommandsLeaveAloneTheClusterThatHasTakenItsPorts()
+    {
+        string[] small = ["--mons", "1", "--osds", "1"];
+        await using OwnCluster stopped = await OwnCluster.UpAsync(cluster, "stopped", 40, small);
+        (await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/down"), "--data", stopped.Data)).Expect();
+        await using OwnCluster running = await OwnCluster.UpAsync(cluster, "successor", 40, small);
+
+        await stopped.RefusedAsync("another cluster", "osd", "set", "noout");
+        Tool.Result up = await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/up"), "--data", stopped.Data);
+
+        Assert.Contains("already in use", up.Expect(1).Error, StringComparison.Ordinal);
+        Assert.DoesNotContain(
+            "noout",
+            (await running.StorageAsync("status")).Expect().Output,
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
     public async Task AnOsdThatCannotBeMadeIsNotInTheMapAndLeavesNoStore()
     {
         string before = (await cluster.StorageAsync("osd", "tree")).Expect().Output;

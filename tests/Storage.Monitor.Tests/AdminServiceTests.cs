@@ -49,6 +49,39 @@ public class AdminServiceTests
     }
 
     [Fact]
+    public async Task ARequestThatIsMeantForAnotherClusterChangesNothing()
+    {
+        await using LiveMonitor monitor = await LiveMonitor.StartAsync();
+        var request = new PoolCreateRequest { Name = "vms", Confirmed = true };
+        using var stray = new AdminClient([monitor.Address], new AdminClientOptions { Fsid = Guid.NewGuid() });
+        using var own = new AdminClient([monitor.Address], new AdminClientOptions { Fsid = LiveMonitor.Fsid });
+        using AsyncServerStreamingCall<Event> events = stray.Watch(new WatchRequest());
+
+        RpcException[] refusals =
+        [
+            await Assert.ThrowsAsync<RpcException>(async () => await stray.PoolCreateAsync(request)),
+            await Assert.ThrowsAsync<RpcException>(() => events.ResponseStream.MoveNext()),
+        ];
+
+        Assert.All(refusals, refusal => Assert.Equal(StatusCode.Unavailable, refusal.StatusCode));
+        Assert.All(refusals, refusal => Assert.Contains("another cluster", refusal.Message, StringComparison.Ordinal));
+        Assert.True((await own.PoolCreateAsync(request)).Created);
+    }
+
+    [Fact]
+    public async Task AClusterThatIsNamedByNoUuidIsRefused()
+    {
+        await using LiveMonitor monitor = await LiveMonitor.StartAsync();
+        using var admin = new AdminClient([monitor.Address]);
+
+        RpcException refusal = await Assert.ThrowsAsync<RpcException>(async () =>
+            await admin.StatusAsync(new StatusRequest(), new Metadata { { AdminRequest.ClusterHeader, "production" } })
+        );
+
+        Assert.Equal(StatusCode.InvalidArgument, refusal.StatusCode);
+    }
+
+    [Fact]
     public async Task ARequestThatComesTwiceUnderOneIdIsCarriedOutOnce()
     {
         await using LiveMonitor monitor = await LiveMonitor.StartAsync();

@@ -12,7 +12,7 @@ namespace Storage.Monitor.Tests;
 /// <summary>A monitor on a loop of its own that serves the admin API on a free loopback port.</summary>
 internal sealed class LiveMonitor : IAsyncDisposable
 {
-    private static readonly Guid s_fsid = new(9, 9, 9, 1, 2, 3, 4, 5, 6, 7, 8);
+    public static readonly Guid Fsid = new(9, 9, 9, 1, 2, 3, 4, 5, 6, 7, 8);
     private readonly ReactorLoop _loop = new();
     private readonly Thread _thread;
     private MemoryRaftStorage? _storage;
@@ -34,7 +34,7 @@ internal sealed class LiveMonitor : IAsyncDisposable
         var live = new LiveMonitor();
         var options = new MonitorOptions
         {
-            Fsid = s_fsid,
+            Fsid = Fsid,
             Id = 1,
             AdminTimeout = TimeSpan.FromMinutes(5), // longer than clients need to start
             Monitors =
@@ -59,7 +59,7 @@ internal sealed class LiveMonitor : IAsyncDisposable
                 var self = new PeerIdentity(EntityKind.Monitor, options.Id, 1);
                 var daemon = new MonitorDaemon(
                     live._loop,
-                    network.CreateTransport(options.Self.Address.Host, self, s_fsid),
+                    network.CreateTransport(options.Self.Address.Host, self, Fsid),
                     storage,
                     options,
                     new Random(1),

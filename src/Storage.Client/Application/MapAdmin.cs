@@ -31,7 +31,7 @@ public sealed class MapAdmin(IObjectClient client, IdentityFolder? identity) : I
                 {
                     _addresses = now;
                     _madeWith = (identity?.Current, identity?.AllowsPlain);
-                    _clients.Add(Connect(now, identity));
+                    _clients.Add(Connect(now, identity, new AdminClientOptions { Fsid = client.Map.Fsid }));
                 }
 
                 return _clients[^1];

@@ -12,6 +12,10 @@ public sealed record AdminClientOptions
     /// <summary>Certificates for addresses with https; null for the system's.</summary>
     public System.Net.Security.SslClientAuthenticationOptions? Tls { get; init; }
 
+    /// <summary>The cluster that is meant; empty for whichever answers. A monitor of another one counts as
+    /// unavailable. Without TLS nothing else shows that an address has passed to another cluster.</summary>
+    public Guid Fsid { get; init; }
+
     /// <summary>Longest reply in bytes. 256 MiB holds a list of a million placement groups.</summary>
     public int LongestReply { get; init; } = 256 << 20;
 }

@@ -10,6 +10,9 @@ public readonly record struct AdminRequest(string Method, ReadOnlyMemory<byte> B
     /// <summary>The metadata that carries <see cref="Id"/>: 16 bytes.</summary>
     public const string IdHeader = "storage-request-id-bin";
 
+    /// <summary>The metadata that names the cluster which a request is meant for: its fsid, as text.</summary>
+    public const string ClusterHeader = "storage-cluster";
+
     /// <summary>The caller's IP address, for the audit log; null inside a monitor's process.</summary>
     public string? From { get; init; }
 }

@@ -58,6 +58,10 @@ internal sealed class MonitorChannels : IDisposable
         {
             Timeout = System.Threading.Timeout.InfiniteTimeSpan, // calls have deadlines
         };
+        if (options.Fsid != Guid.Empty)
+        {
+            _http.DefaultRequestHeaders.Add(AdminRequest.ClusterHeader, options.Fsid.ToString());
+        }
 
         // Given an HttpClient, a channel is no more than that: no resolver, no balancer, no connection of its own.
         _channels =

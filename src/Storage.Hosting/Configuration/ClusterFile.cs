@@ -107,7 +107,15 @@ public sealed record ClusterFile
 
     /// <summary>Makes a client of the monitors' admin API.</summary>
     public AdminClient ConnectAdmin(AdminClientOptions? options = null, bool onlyTls = false) =>
-        MapAdmin.Connect(Monitors.Select(monitor => monitor.AdminAddress), OpenIdentity(), options, onlyTls);
+        MapAdmin.Connect(
+            Monitors.Select(monitor => monitor.AdminAddress),
+            OpenIdentity(),
+            (options ?? new AdminClientOptions()) with
+            {
+                Fsid = Fsid,
+            },
+            onlyTls
+        );
 
     /// <summary>Gets a new certificate for the identity beside it.</summary>
     public async Task<PeerCertificate> RenewAsync(IEnumerable<string> addresses, CancellationToken cancellation)

@@ -27,8 +27,9 @@ internal static class AdminService
 
     /// <summary>Makes the service.</summary>
     /// <param name="gate">Answers requests.</param>
+    /// <param name="fsid">This monitor's cluster.</param>
     /// <param name="time">Paces the events that Watch sends.</param>
-    public static ServerServiceDefinition Define(AdminGate gate, TimeProvider time)
+    public static ServerServiceDefinition Define(AdminGate gate, Guid fsid, TimeProvider time)
     {
         ServerServiceDefinition.Builder service = ServerServiceDefinition.CreateBuilder();
         foreach (MethodDescriptor method in AdminReflection.Descriptor.Services[0].Methods)
@@ -45,6 +46,7 @@ internal static class AdminService
 
         Func<AdminRequest, CancellationToken, ValueTask<ReadOnlyMemory<byte>>> AnswererOf(ServerCallContext context)
         {
+            RequireCluster(context, fsid);
             ITlsConnectionFeature? tls = context.GetHttpContext().Features.Get<ITlsConnectionFeature>();
             PeerCertificate? peer = tls?.ClientCertificate is { } shown ? PeerCertificate.Of(shown) : null;
             string from = AuditText.AddressOf(context.GetHttpContext().Connection.RemoteIpAddress);
@@ -110,6 +112,29 @@ internal static class AdminService
     // At a deadline gRPC sets the status, then completes the response, and only then cancels the call's token.
     private static bool HasEnded(ServerCallContext context) =>
         context.Status.StatusCode == StatusCode.DeadlineExceeded || context.CancellationToken.IsCancellationRequested;
+
+    private static void RequireCluster(ServerCallContext context, Guid fsid)
+    {
+        // Not RequestHeaders, which throws if another header is malformed.
+        string? named = context.GetHttpContext().Request.Headers[AdminRequest.ClusterHeader];
+        if (named is null)
+        {
+            return;
+        }
+
+        if (!Guid.TryParse(named, out Guid meant))
+        {
+            throw new RefusedException(RefusalReason.InvalidRequest, $"{AdminRequest.ClusterHeader} is not a UUID");
+        }
+
+        if (meant != fsid)
+        {
+            throw new RefusedException(
+                RefusalReason.Unavailable,
+                $"another cluster than {meant} answers at its monitor's address: stop that one, or use its folder"
+            );
+        }
+    }
 
     private static Guid IdOf(ServerCallContext context)
     {

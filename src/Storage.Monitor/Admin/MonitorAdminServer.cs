@@ -56,7 +56,7 @@ public sealed class MonitorAdminServer : IAsyncDisposable
             _application.Use(tls.LimitStrangersAsync);
         }
 
-        _application.MapGrpcService(AdminService.Define(gate, time));
+        _application.MapGrpcService(AdminService.Define(gate, daemon.Fsid, time));
     }
 
     /// <summary>Starts to serve.</summary>
