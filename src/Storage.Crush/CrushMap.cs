@@ -13,8 +13,8 @@ public sealed partial class CrushMap
     /// <summary>A hole in a mapping: no device could be found for this position.</summary>
     public const int ItemNone = 0x7fffffff;
 
-    /// <summary>The numbers of devices are less than this.</summary>
-    public const int MostDevices = CrushMapData.MostDevices;
+    /// <summary>Device numbers stay below it: whoever maps keeps a weight for each device up to the highest.</summary>
+    public const int MostDevices = 1 << 24;
 
     /// <summary>A weight of 1.0 in 16.16 fixed point.</summary>
     public const uint WeightOne = 0x10000;

@@ -16,9 +16,6 @@ internal sealed class CrushMapData
     private const int MostTries = 1_000;
     private const int MostChosen = 1024;
 
-    /// <summary>Device numbers stay below it: whoever maps keeps a weight for each device up to the highest.</summary>
-    internal const int MostDevices = 1 << 24;
-
     // A bucket may stand in several places, so a few buckets can unfold into a tree without end.
     private const long MostPlaces = 1 << 22;
     private const long MostChooseArguments = 1 << 24;
@@ -180,10 +177,10 @@ internal sealed class CrushMapData
     /// </summary>
     internal void Validate()
     {
-        if (MaxDevices > MostDevices)
+        if (MaxDevices > CrushMap.MostDevices)
         {
             throw new CrushFormatException(
-                $"Device numbers run up to {MaxDevices - 1}; at most {MostDevices - 1} is accepted."
+                $"Device numbers run up to {MaxDevices - 1}; at most {CrushMap.MostDevices - 1} is accepted."
             );
         }
 

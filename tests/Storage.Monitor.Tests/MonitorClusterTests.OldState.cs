@@ -121,6 +121,20 @@ public sealed partial class MonitorClusterTests
     }
 
     [Theory]
+    [InlineData(0, true)]
+    [InlineData(1UL << 32, false)] // its lower half is osd.0
+    public void AnOsdBootsOnlyUnderItsOwnNumber(ulong greetsAs, bool comesUp)
+    {
+        var request = new OsdCreateRequest { Uuid = CoreHarness.Uuid(0).ToString() };
+        Ask(_nodes[0], "OsdCreate", request, OsdCreateReply.Parser);
+
+        new FakeOsd(_network, 0, 55, greetsAs).Connect(_nodes[0].Options.Self.Address);
+        Wait(4);
+
+        Assert.Equal(comesUp, Leader()!.Daemon!.Map!.FindOsd(new OsdId(0))!.IsUp);
+    }
+
+    [Theory]
     [InlineData(0)]
     [InlineData(28)] // as OSDs are that wait before they boot again
     public void OneStrayOsdIsKeptOutAndHaltsNothing(int secondsThatOthersAreSilent)

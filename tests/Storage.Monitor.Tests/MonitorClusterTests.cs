@@ -640,10 +640,15 @@ public sealed partial class MonitorClusterTests : IDisposable
         public void OnClosed(IConnection connection, CloseReason reason) { }
     }
 
-    private sealed class FakeOsd(MemoryNetwork network, int id, ulong instance) : IConnectionHandler
+    private sealed class FakeOsd(MemoryNetwork network, int id, ulong instance, ulong? greetsAs = null)
+        : IConnectionHandler
     {
         public MemoryTransport Transport { get; } =
-            network.CreateTransport($"osd{id}", new PeerIdentity(EntityKind.Osd, (ulong)id, instance), Fsid);
+            network.CreateTransport(
+                $"osd{id}",
+                new PeerIdentity(EntityKind.Osd, greetsAs ?? (ulong)id, instance),
+                Fsid
+            );
 
         public ClusterMap? Map { get; private set; }
 

@@ -124,10 +124,10 @@ public sealed partial class CrushMapBuilder
     )
     {
         ArgumentNullException.ThrowIfNull(location);
-        if (device is < 0 or >= CrushMapData.MostDevices)
+        if (device is < 0 or >= CrushMap.MostDevices)
         {
             throw new ArgumentException(
-                $"{device} is no device number; they run from 0 to {CrushMapData.MostDevices - 1}.",
+                $"{device} is no device number; they run from 0 to {CrushMap.MostDevices - 1}.",
                 nameof(device)
             );
         }

@@ -80,6 +80,9 @@ public readonly record struct OsdBoot(OsdId Osd, Guid Uuid, ulong Instance, Node
 {
     private const byte FormatVersion = 1;
 
+    /// <summary>An OSD that is marked down again and again waits at most so long before it asks to come up.</summary>
+    public static TimeSpan LongestDelay => TimeSpan.FromSeconds(30);
+
     /// <summary>Writes the message.</summary>
     /// <param name="writer">Where to.</param>
     public void Encode(WireWriter writer)

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.Monitor.Core;
 using Storage.Monitor.Status;
 
@@ -15,9 +16,6 @@ internal sealed class HistoryGuard(MonitorContext context, RaftDriver driver)
     private const string Rebuild = "stop all monitors, start all OSDs, and run 'storage mon rebuild --from-osds'";
 
     private static readonly TimeSpan s_remembered = TimeSpan.FromSeconds(10);
-
-    // An OSD that is marked down again and again is silent for so long before it asks to come up.
-    private static readonly TimeSpan s_longestBootDelay = TimeSpan.FromSeconds(30);
 
     // A new leader may hear of a stray OSD before the others have reported.
     private static readonly TimeSpan s_firstReports = TimeSpan.FromSeconds(3);
@@ -58,7 +56,7 @@ internal sealed class HistoryGuard(MonitorContext context, RaftDriver driver)
         TimeSpan now = context.Loop.Now;
         MapLeader leader = context.Leader;
         int reporting = CountFollowers(s_remembered),
-            followers = CountFollowers(s_longestBootDelay + s_remembered);
+            followers = CountFollowers(OsdBoot.LongestDelay + s_remembered); // an OSD is silent until it boots
 
         // Without followers nothing is forgotten: to stop all OSDs does not make the monitors right.
         foreach ((int osd, (Epoch _, TimeSpan at)) in _dissenters.ToArray())

@@ -85,6 +85,11 @@ internal sealed class ReportHandler(
             return;
         }
 
+        if (message.Origin is { Kind: EntityKind.Osd, Id: >= CrushMap.MostDevices })
+        {
+            throw new MalformedDataException("no OSD can have that number");
+        }
+
         var sender = new OsdId((int)message.Origin.Id);
         ReadOnlySpan<byte> body = message.Body.Span;
         switch (message.Type)
@@ -103,7 +108,7 @@ internal sealed class ReportHandler(
             case MessageType.LinkReport:
                 links.Note(sender.ToString(), sender, LinkReport.Decode(body), context.Loop.Now);
                 break;
-            case MessageType.MapClaim when message.Origin is { Kind: EntityKind.Osd, Id: < CrushMap.MostDevices }:
+            case MessageType.MapClaim when message.Origin.Kind == EntityKind.Osd:
                 // The map cannot vouch for the sender, because restored monitors lack the OSDs that were added later.
                 history.OnUnknownMap(sender, MapClaim.Decode(body).Stamp);
                 break;

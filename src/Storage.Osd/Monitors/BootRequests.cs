@@ -15,7 +15,6 @@ internal sealed partial class BootRequests(
     DiskWatch disk
 )
 {
-    private static readonly TimeSpan s_longestDelay = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_longestProof = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_settling = TimeSpan.FromSeconds(5);
 
@@ -49,9 +48,11 @@ internal sealed partial class BootRequests(
         if (wasUp)
         {
             _delay =
-                state.Now - _askedAt > s_longestDelay * 4
+                state.Now - _askedAt > OsdBoot.LongestDelay * 4
                     ? TimeSpan.Zero
-                    : TimeSpan.FromSeconds(Math.Min(s_longestDelay.TotalSeconds, (_delay.TotalSeconds * 2) + 0.5));
+                    : TimeSpan.FromSeconds(
+                        Math.Min(OsdBoot.LongestDelay.TotalSeconds, (_delay.TotalSeconds * 2) + 0.5)
+                    );
             _dueAt = state.Now + _delay;
             _provingSince = state.Now;
             peers.HeartbeatNow();
