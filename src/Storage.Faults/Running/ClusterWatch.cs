@@ -6,10 +6,11 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Faults.Running;
 
-/// <summary>Waits for a cluster to be whole.</summary>
-internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acceptedHealth)
+/// <summary>Waits for a cluster to be whole, and tells what it waits for if that takes long.</summary>
+internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acceptedHealth, Action<string> progress)
 {
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan s_betweenReports = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan s_oneAnswer = TimeSpan.FromSeconds(5);
 
     private readonly SortedDictionary<string, string> _accepted = new(StringComparer.Ordinal);
@@ -25,11 +26,12 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
     public async Task<string?> WaitHealthyAsync(TimeSpan patience, CancellationToken cancellation)
     {
         long start = Stopwatch.GetTimestamp();
+        long reported = start;
         (ulong fewest, ulong mostSince) = (ulong.MaxValue, 0);
         while (true)
         {
-            (string? trouble, ulong? seen) = await LookAsync(cancellation).ConfigureAwait(false);
-            if (seen is { } verified && (verified < fewest || verified > mostSince))
+            (string? trouble, StatusReply? status) = await LookAsync(cancellation).ConfigureAwait(false);
+            if (status?.Proof?.VerifiedPgs is { } verified && (verified < fewest || verified > mostSince))
             {
                 (fewest, mostSince, start) = (Math.Min(fewest, verified), verified, Stopwatch.GetTimestamp());
             }
@@ -39,11 +41,20 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
                 return trouble;
             }
 
+            if (Stopwatch.GetElapsedTime(reported) >= s_betweenReports)
+            {
+                reported = Stopwatch.GetTimestamp();
+                string compared = status?.Proof is { } proof
+                    ? $"; {proof.VerifiedPgs} of {status.Pgs} PGs verified"
+                    : "";
+                progress($"still waiting: {trouble}{compared}");
+            }
+
             await Task.Delay(s_poll, cancellation).ConfigureAwait(false);
         }
     }
 
-    private async Task<(string? Trouble, ulong? VerifiedPgs)> LookAsync(CancellationToken cancellation)
+    private async Task<(string? Trouble, StatusReply? Status)> LookAsync(CancellationToken cancellation)
     {
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         patience.CancelAfter(s_oneAnswer);
@@ -79,7 +90,7 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
                 checks.Length > 0 ? string.Join("; ", checks)
                 : clean < status.Pgs || status.Pgs == 0 ? $"{clean} of {status.Pgs} PGs are active+clean"
                 : null;
-            return (trouble, status.Proof?.VerifiedPgs);
+            return (trouble, status);
         }
         catch (RpcException e)
         {

@@ -58,7 +58,8 @@ public sealed class FaultRun(
         // An earlier run that flipped bits leaves these two warnings behind.
         var watch = new ClusterWatch(
             admin,
-            [.. scenario.AcceptedHealth, HealthCodes.OsdReadErrors.Name, HealthCodes.OsdTooManyRepairs.Name]
+            [.. scenario.AcceptedHealth, HealthCodes.OsdReadErrors.Name, HealthCodes.OsdTooManyRepairs.Name],
+            line => progress($"{"", 9}  {line}")
         );
         if (await watch.WaitHealthyAsync(s_answerPatience, cancellation).ConfigureAwait(false) is { } trouble)
         {
