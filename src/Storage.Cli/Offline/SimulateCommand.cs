@@ -123,9 +123,10 @@ internal static class SimulateCommand
                     LastSeed = last,
                     Jobs = run.Get(jobs),
                     Scenario = chosen,
-                    ReplayOptions = run.Get(standard)
-                        ? null
-                        : ReplayOptions(run.Get(incident), run.Get(scenario) ?? "default", run.Get(redundancy)),
+                    ReplayOptions =
+                        run.Get(standard) ? null
+                        : run.Get(incident) is { } path ? $"--incident {ShellWord.Quote(path)}"
+                        : SimulationRunner.ScenarioOptions(run.Get(scenario) ?? "default", run.Get(redundancy)),
                     Json = run.Json,
                     ShowProgress = !run.Json && !run.Get(logSeeds) && !Console.IsOutputRedirected,
                     SeedLog = run.Get(logSeeds) ? Console.Error : null,
@@ -143,9 +144,4 @@ internal static class SimulateCommand
             }
         );
     }
-
-    private static string ReplayOptions(string? incident, string scenario, string? code) =>
-        incident is not null
-            ? $"--incident {ShellWord.Quote(incident)}"
-            : $"--scenario {ShellWord.Quote(scenario)}" + (code is null ? "" : $" --redundancy {code}");
 }

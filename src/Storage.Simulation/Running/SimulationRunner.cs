@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Storage.Coding;
 
 namespace Storage.Simulation.Running;
 
@@ -78,6 +79,12 @@ public sealed record SimulationRequest
 /// <summary>Runs seeds and prints what came of them: <c>storage simulate</c>.</summary>
 public static class SimulationRunner
 {
+    /// <summary>The options of <c>storage simulate</c> that choose a scenario, quoted for a shell.</summary>
+    /// <param name="scenario">The name of a mix, or the path of a file.</param>
+    /// <param name="redundancy">An erasure code such as 4+2, or null for the scenario's own.</param>
+    public static string ScenarioOptions(string scenario, string? redundancy) =>
+        $"--scenario {ShellWord.Quote(scenario)}" + (redundancy is null ? "" : $" --redundancy {redundancy}");
+
     /// <summary>Runs the seeds; blocks until done.</summary>
     /// <param name="request">What to run.</param>
     /// <param name="output">Where results go.</param>
@@ -292,8 +299,7 @@ public static class SimulationRunner
                 output.WriteLine(result.Failure);
                 output.WriteLine(string.Create(CultureInfo.InvariantCulture, $"trace hash: {result.TraceHash:x16}"));
                 string options = request.ReplayOptions
-                    ?? $"--scenario {result.Scenario}"
-                        + (request.Scenario.Layout is { } code ? $" --redundancy {code}" : "");
+                    ?? ScenarioOptions(result.Scenario, request.Scenario.Layout?.ToString());
                 output.WriteLine(
                     string.Create(
                         CultureInfo.InvariantCulture,
