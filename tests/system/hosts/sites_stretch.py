@@ -65,7 +65,9 @@ class Stretch(SitesCase):
         self.assertIn(moved.last - acknowledged, (0, 1))
         moved.start().take_longest()
         self.on(1, "storage cluster stretch disable --yes-i-really-mean-it")
-        self.healthy(but=["MON_DOWN", "OSD_OUT"])
+        self.healthy(but=["MON_DOWN", "OSD_OUT", "GATEWAY_DOWN"])
+        (gateways,) = (check for check in self.ask(1, "status")["checks"] if check["code"] == "GATEWAY_DOWN")
+        self.assertIn("3 of 7 nbd gateways down, 3 of 7 s3 gateways down", gateways["summary"], "only the lost site's")
 
     def test_the_leaders_site_goes_on_when_the_link_fails(self):
         self.on(1, ENABLE)
