@@ -166,7 +166,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             using AdminClient one = MapAdmin.Connect(
                 [monitor.AdminAddress.ToString()],
                 context.Home.Identity,
-                new AdminClientOptions { Timeout = TimeSpan.FromSeconds(2) }
+                new AdminClientOptions { Timeout = TimeSpan.FromSeconds(2), Fsid = Map.Fsid }
             );
             try
             {
