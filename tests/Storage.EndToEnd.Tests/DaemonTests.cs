@@ -111,10 +111,8 @@ public sealed class DaemonTests(ClusterFixture cluster)
         await using OwnCluster own = await OwnCluster.UpAsync(cluster, "purged", 40, "--mons", "1", "--osds", "4");
         await own.OkAsync("daemon", "stop", "osd.3");
         await own.OkAsync("osd", "purge", "3", "--yes-i-really-mean-it");
-        (await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/down"), "--data", own.Data)).Expect();
-        (
-            await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/up"), "--data", own.Data, "--single-process")
-        ).Expect();
+        (await own.DownAsync()).Expect();
+        (await own.UpAgainAsync("--single-process")).Expect();
         string log = Path.Combine(own.Data, "log", "cluster.log");
         await own.WaitAsync("osd.3 has ended", async () =>
             (await File.ReadAllTextAsync(log)).Contains("osd.3 has ended", StringComparison.Ordinal)
@@ -128,11 +126,11 @@ public sealed class DaemonTests(ClusterFixture cluster)
     {
         string[] small = ["--mons", "1", "--osds", "1"];
         await using OwnCluster stopped = await OwnCluster.UpAsync(cluster, "stopped", 40, small);
-        (await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/down"), "--data", stopped.Data)).Expect();
+        (await stopped.DownAsync()).Expect();
         await using OwnCluster running = await OwnCluster.UpAsync(cluster, "successor", 40, small);
 
         await stopped.RefusedAsync("another cluster", "osd", "set", "noout");
-        Tool.Result up = await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/up"), "--data", stopped.Data);
+        Tool.Result up = await stopped.UpAgainAsync();
 
         Assert.Contains("already in use", up.Expect(1).Error, StringComparison.Ordinal);
         Assert.DoesNotContain(

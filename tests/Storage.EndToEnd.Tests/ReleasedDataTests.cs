@@ -32,7 +32,7 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
         string packed = Path.Combine(cluster.Root, "tests/released", release);
         (await Tool.RunAsync("tar", "-C", cluster.Folder, "-xJf", packed + ".tar.xz")).Expect();
         await using OwnCluster own = OwnCluster.At(cluster, release, Ports);
-        (await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/up"), "--data", own.Data)).Expect();
+        (await own.UpAgainAsync()).Expect();
         string tree = cluster.TempFile(release + ".objects");
         (await AwsAsync(own, "s3", "sync", "--no-progress", "s3://photos", tree)).Expect();
         string plain = cluster.TempFile(release + ".plain");
@@ -142,8 +142,8 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
     {
         Assert.Equal(level, await LevelAsync());
         await own.OkAsync("cluster", "finish-upgrade");
-        (await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/down"), "--data", own.Data)).Expect();
-        (await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/up"), "--data", own.Data)).Expect();
+        (await own.DownAsync()).Expect();
+        (await own.UpAgainAsync()).Expect();
         Assert.True(await LevelAsync() > level);
         (await AwsAsync(own, "s3", "cp", "--no-progress", "s3://photos/again", "-")).Expect();
 

@@ -17,7 +17,7 @@ public sealed class SingleProcessTests(ClusterFixture cluster)
         await own.OkAsync("object", "put", "kept", file, "--pool", "volumes");
         await own.RefusedAsync("one process", "daemon", "kill", "osd.1");
         (await Tool.RunAsync("kill", "-9", process.ToString(CultureInfo.InvariantCulture))).Expect();
-        (await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/up"), "--data", own.Data)).Expect();
+        (await own.UpAgainAsync()).Expect();
         Assert.NotEqual(process, await ProcessAsync(own));
         await own.OkAsync("object", "get", "kept", file + ".back", "--pool", "volumes");
         Assert.Equal(hash, await Files.HashAsync(file + ".back"));

@@ -50,6 +50,13 @@ public sealed class OwnCluster : IAsyncDisposable
         }
     }
 
+    /// <summary>Runs <c>cluster/down</c>, which keeps the cluster's folder.</summary>
+    public Task<Tool.Result> DownAsync() => Tool.RunAsync(Path.Combine(_shared.Root, "cluster/down"), "--data", Data);
+
+    /// <summary>Runs <c>cluster/up</c> on the folder of a cluster that has run before.</summary>
+    public Task<Tool.Result> UpAgainAsync(params string[] arguments) =>
+        Tool.RunAsync(Path.Combine(_shared.Root, "cluster/up"), ["--data", Data, .. arguments]);
+
     /// <summary>Of each daemon.</summary>
     public async Task<int[]> ProcessesAsync()
     {
@@ -75,7 +82,7 @@ public sealed class OwnCluster : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await Tool.RunAsync(Path.Combine(_shared.Root, "cluster/down"), "--data", Data);
+        await DownAsync();
         if (Environment.GetEnvironmentVariable("STORAGE_KEEP") is null && Directory.Exists(Data))
         {
             Directory.Delete(Data, recursive: true);
