@@ -55,6 +55,29 @@ public sealed class PgLogTests
         }
     }
 
+    // A retry that comes after the primary has forgotten its operation runs again. Another copy may remember both.
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void An_operation_with_two_duplicates_is_known_until_the_later_one_is_dropped(bool isAskedBetween)
+    {
+        var log = new PgLog();
+        var operation = new OperationId(7, 1);
+        log.AddDuplicate(new DuplicateEntry(operation, At(1), 5));
+        if (isAskedBetween)
+        {
+            Assert.Equal(At(1), VersionOf(log, operation));
+        }
+
+        log.AddDuplicate(new DuplicateEntry(operation, At(2), 5));
+
+        Assert.Equal(At(2), VersionOf(log, operation));
+        Assert.True(log.TryDropDuplicate(keep: 1, out _));
+        Assert.Equal(At(2), VersionOf(log, operation));
+        Assert.True(log.TryDropDuplicate(keep: 0, out _));
+        Assert.Null(VersionOf(log, operation));
+    }
+
     [Fact]
     public void An_entry_is_kept_as_it_is_written()
     {
@@ -135,6 +158,9 @@ public sealed class PgLogTests
     }
 
     private static PgVersion At(ulong number) => new(new Epoch(3), number);
+
+    private static PgVersion? VersionOf(PgLog log, OperationId operation) =>
+        log.TryFindOperation(operation, out PgVersion version) ? version : null;
 
     private static void Compare(Random random, int steps)
     {
@@ -221,7 +247,7 @@ public sealed class PgLogTests
                     );
                     log.AddDuplicate(beyond);
                     duplicates.Add(beyond);
-                    operations.TryAdd(beyond.Operation, beyond.Version);
+                    operations[beyond.Operation] = beyond.Version;
                     break;
             }
 
@@ -251,7 +277,7 @@ public sealed class PgLogTests
 
         foreach (OperationId operation in operations.Keys.Take(100))
         {
-            Assert.True(log.TryFindOperation(operation, out PgVersion version) && version == operations[operation]);
+            Assert.Equal(operations[operation], VersionOf(log, operation));
         }
 
         Assert.False(log.TryFindOperation(new OperationId(1, ulong.MaxValue), out _));

@@ -372,10 +372,7 @@ internal sealed class PgLog
     public void AddDuplicate(DuplicateEntry duplicate)
     {
         _duplicates.Add(in duplicate);
-        if (_operations?.TryGet(duplicate.Operation, out _) == false)
-        {
-            _operations.Set(duplicate.Operation, duplicate.Version);
-        }
+        ForgetIndex(); // duplicates are added only while a log is built, before its first lookup
     }
 
     /// <summary>Takes the oldest duplicate out if there are more than <paramref name="keep"/>.</summary>
