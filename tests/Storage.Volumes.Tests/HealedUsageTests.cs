@@ -55,7 +55,7 @@ public sealed class HealedUsageTests
         cluster.RunFor(2);
         long before = StoredBytes(cluster, OsdCluster.Pool).Sum();
 
-        long tier = cluster.AddTier(layout);
+        long tier = cluster.AddTier(cluster.Monitor.Map.FindPool(OsdCluster.Pool)!.Layout);
         var mover = new TierShuffler(cluster);
         world.Run(() => mover.MoveAllAsync(tier));
         cluster.RunFor(5);

@@ -43,7 +43,7 @@ public sealed class LostBlockTests
             await _store.Clones.CloneAsync(s_golden, s_clone);
             _clone = await _store.OpenAsync(s_clone);
         });
-        Destroy(_image, Lost);
+        _cluster.DestroyBlock(_image.DataObject(0), Lost);
         Run(async () => Assert.Equal(ResultCode.IoError, await _clone.ReadAsync(Lost, new byte[Block], default)));
         _cluster.WaitClean();
     }
@@ -123,22 +123,12 @@ public sealed class LostBlockTests
         Run(async () =>
             info = await _store.Containers.CreateEncryptedAsync(name, Size, VolumeInfo.DefaultObjectOrder, container)
         );
-        Destroy(info, lost);
+        _cluster.DestroyBlock(info.DataObject(0), lost);
         Run(async () =>
         {
             byte[] area = await LuksContainers.ReadContainerAsync(await _store.OpenAsync(name));
             Assert.Equal(key, LuksHeader.Read(area).TryUnlock("secret"u8, area));
         });
-    }
-
-    private void Destroy(VolumeInfo volume, int offset)
-    {
-        string name = volume.DataObject(0);
-        PgId group = _cluster.GroupOf(name);
-        foreach (OsdId osd in _cluster.Monitor.Map.Locate(group).Acting)
-        {
-            Assert.True(_cluster.Store(osd.Value).FlipBit(new(group), Placement.ObjectOf(name), offset));
-        }
     }
 
     private async Task AssertReadsAsync(int offset, int length)

@@ -41,10 +41,7 @@ public sealed class ObjectMapTests
         });
         string map = ObjectMap.NameOf(info.Id);
         PgId group = _cluster.GroupOf(map);
-        foreach (OsdId osd in _cluster.Monitor.Map.Locate(group).Acting)
-        {
-            Assert.True(_cluster.Store(osd.Value).FlipBit(new(group), Placement.ObjectOf(map), 30));
-        }
+        _cluster.DestroyBlock(map, 30);
 
         Assert.Throws<InvalidOperationException>(() => _cluster.Read(map));
         Assert.True(

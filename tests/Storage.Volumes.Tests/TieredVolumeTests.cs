@@ -198,7 +198,8 @@ public sealed class TieredVolumeTests
         VolumeInfo volume = null!;
         world.Run(async () => volume = await TenantWorld.CreateAsync(store, "acme/disk", 1));
         long slow = world.Cluster.AddTier();
-        world.Cluster.Monitor.EditPool(slow, tier => tier with { Size = 4, MinSize = 4 }); // there are three OSDs
+        int tooMany = world.Cluster.Monitor.Map.Osds.Count() + 1;
+        world.Cluster.Monitor.EditPool(slow, tier => tier with { Size = tooMany, MinSize = tooMany });
         world.Run(async () =>
         {
             Task reach = store.ReachGroupsAsync(volume, await store.Client.ConfirmMapAsync(), default).AsTask();

@@ -23,6 +23,7 @@ public static class TierKit
                     TierOf = OsdCluster.Pool,
                     Layout = layout,
                     Size = layout?.Shards ?? 3,
+                    MinSize = layout?.DataShards ?? 2,
                     PgCount = 2,
                     Created = increment.Epoch,
                 }
