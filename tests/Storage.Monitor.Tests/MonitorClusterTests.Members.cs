@@ -74,6 +74,30 @@ public sealed partial class MonitorClusterTests
     }
 
     [Fact]
+    public void ANewLeaderDoesNotCallAMonitorDownWhoseFirstAnswerIsOnItsWay()
+    {
+        Rpc.Admin.MonitorInfo slow = FifthAsANewLeaderSeesIt(
+            (fifth, other) => _network.SlowDown(fifth, other, TimeSpan.FromMilliseconds(200))
+        );
+
+        Assert.Equal(MonitorState.Follower, slow.State);
+        Assert.InRange(slow.LagEntries, 0UL, 3UL);
+    }
+
+    [Fact]
+    public void ANewLeaderCallsAMonitorDownThatWasSilentBefore() =>
+        Assert.Equal(MonitorState.Down, FifthAsANewLeaderSeesIt(_network.Partition).State);
+
+    [Fact]
+    public void ANewLeaderSoonCallsAMonitorDownThatSpeaksButDoesNotHear()
+    {
+        FifthAsANewLeaderSeesIt((fifth, other) => _network.Block(other, fifth));
+        Wait(2);
+
+        Assert.DoesNotContain("e", Ask(Leader()!, "MonStatus", new MonStatusRequest(), MonStatusReply.Parser).Quorum);
+    }
+
+    [Fact]
     public void ANewMonitorThatNeverStartsDoesNotCountForTheMajority()
     {
         MonAddReply added = Add("d");
@@ -198,6 +222,23 @@ public sealed partial class MonitorClusterTests
 
         Start(away);
         AwaitVoters(3);
+    }
+
+    // Impairs the links between the fifth monitor's host and each other one, and asks right after an election.
+    private Rpc.Admin.MonitorInfo FifthAsANewLeaderSeesIt(Action<string, string> impair)
+    {
+        Join("d");
+        Node fifth = Join("e");
+        AwaitVoters(5);
+        foreach (Node other in _nodes.Where(node => node != fifth))
+        {
+            impair(fifth.Options.Self.Address.Host, other.Options.Self.Address.Host);
+        }
+
+        Wait(2);
+        Kill(Leader()!);
+        Assert.True(_loop.RunUntil(() => Leader() is not null, TimeSpan.FromSeconds(5)));
+        return Ask(Leader()!, "MonStatus", new MonStatusRequest(), MonStatusReply.Parser).Monitors[^1];
     }
 
     private MonAddReply Add(string name) =>

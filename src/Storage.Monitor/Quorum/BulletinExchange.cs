@@ -33,9 +33,13 @@ internal sealed class BulletinExchange(
 
     /// <summary>Returns this monitor's bulletin, or another one's if it is recent.</summary>
     public MonitorBulletin? Of(ulong monitor) =>
-        monitor == context.Id ? Own(seesFork: false)
-        : _senders.TryGetValue(monitor, out Sender? sender) && context.Loop.Now - sender.HeardAt < s_fresh ? sender.Last
-        : null;
+        monitor == context.Id ? Own(seesFork: false) : Within(s_fresh, monitor);
+
+    /// <summary>Returns another monitor's last bulletin; null if none has arrived within this time.</summary>
+    public MonitorBulletin? Within(TimeSpan age, ulong monitor) =>
+        _senders.TryGetValue(monitor, out Sender? sender) && context.Loop.Now - sender.HeardAt < age
+            ? sender.Last
+            : null;
 
     /// <summary>Returns whether another monitor's history differs from this one's.</summary>
     public bool IsForked(ulong monitor) => _senders.GetValueOrDefault(monitor) is { IsForked: true };

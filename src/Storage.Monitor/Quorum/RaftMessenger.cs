@@ -22,10 +22,13 @@ internal sealed class RaftMessenger(
     private readonly Dictionary<ulong, ulong> _matched = [];
     private readonly HashSet<NodeId> _unreachable = [];
 
-    /// <summary>Returns whether a monitor has sent a Raft message within the last three election timeouts.</summary>
+    /// <summary>The silence after which a monitor counts as down: three election timeouts.</summary>
+    public TimeSpan LongestSilence => context.Options.RaftTick * context.Options.ElectionTicks * 3;
+
+    /// <summary>Returns whether a monitor has sent a Raft message within <see cref="LongestSilence"/>. A leader does
+    /// not count requests for its vote.</summary>
     public bool IsHeard(ulong monitor) =>
-        _lastHeard.TryGetValue(monitor, out TimeSpan at)
-        && context.Loop.Now - at <= context.Options.RaftTick * context.Options.ElectionTicks * 3;
+        _lastHeard.TryGetValue(monitor, out TimeSpan at) && context.Loop.Now - at <= LongestSilence;
 
     /// <summary>Returns the last index of the log that a monitor has acknowledged to this one; 0 for none.</summary>
     public ulong MatchedIndexOf(ulong monitor) => _matched.GetValueOrDefault(monitor);
@@ -75,7 +78,12 @@ internal sealed class RaftMessenger(
             return false;
         }
 
-        _lastHeard[from.Id] = context.Loop.Now;
+        // A monitor that asks the leader for a vote does not hear it, and so is of no use to the quorum.
+        if (context.Raft.Role != RaftRole.Leader || message.Kind != RaftMessageKind.PreVote)
+        {
+            _lastHeard[from.Id] = context.Loop.Now;
+        }
+
         if (message is { Kind: RaftMessageKind.AppendResponse, Reject: false })
         {
             _matched[from.Id] = message.Index;

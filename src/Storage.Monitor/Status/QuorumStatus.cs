@@ -50,11 +50,7 @@ internal sealed class QuorumStatus(
         clusterNetwork.AddFindings(findings, context.Loop.Now);
         return new QuorumView(
             [.. roster.Monitors.Select(monitor => monitor.Name)],
-            [
-                .. roster
-                    .Monitors.Where(monitor => monitor.Id == context.Id || messenger.IsHeard(monitor.Id))
-                    .Select(monitor => monitor.Name),
-            ],
+            [.. roster.Monitors.Where(monitor => IsInQuorum(monitor.Id)).Select(monitor => monitor.Name)],
             roster.NameOf(context.Raft.Leader.Value),
             context.Raft.Term,
             leads ? context.Loop.Now - context.Leader.LeadingSince : TimeSpan.Zero
@@ -114,7 +110,13 @@ internal sealed class QuorumStatus(
         foreach (Cluster.MonitorInfo monitor in roster.Monitors)
         {
             var node = new NodeId(monitor.Id);
-            ulong matched = monitor.Id == context.Id ? context.Raft.LastIndex : messenger.MatchedIndexOf(monitor.Id);
+            ulong matched =
+                monitor.Id == context.Id
+                    ? context.Raft.LastIndex
+                    : Math.Max(
+                        messenger.MatchedIndexOf(monitor.Id),
+                        BulletinInPlaceOfAnswer(monitor.Id)?.Applied.Index ?? 0
+                    );
             reply.Monitors.Add(
                 new Rpc.Admin.MonitorInfo
                 {
@@ -135,4 +137,18 @@ internal sealed class QuorumStatus(
 
         return reply;
     }
+
+    private bool IsInQuorum(ulong monitor) =>
+        monitor == context.Id || messenger.IsHeard(monitor) || BulletinInPlaceOfAnswer(monitor) is not null;
+
+    // Followers send each other no Raft messages, and a new leader serves as soon as a majority has answered. Until
+    // the rest have had their time, it knows them by their bulletins.
+    private MonitorBulletin? BulletinInPlaceOfAnswer(ulong monitor) =>
+        context.Leader.IsLeading
+        && context.Loop.Now - context.Leader.LeadingSince < messenger.LongestSilence
+        && peers.Find(monitor) is { IsOpen: true }
+        && !bulletins.IsForked(monitor)
+        && bulletins.Within(messenger.LongestSilence, monitor) is { Ailments: MonitorAilments.None } bulletin
+            ? bulletin
+            : null;
 }
