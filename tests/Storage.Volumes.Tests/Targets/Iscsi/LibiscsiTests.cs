@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text;
 using System.Text.RegularExpressions;
 using Storage.Gateway;
 using Storage.Tests.Kit.Tools;
@@ -12,6 +13,9 @@ namespace Storage.Targets.Tests.Iscsi;
 public sealed partial class LibiscsiTests(ITestOutputHelper output)
 {
     private const string Judge = "iscsi-test-cu";
+
+    // The judge names each command that it sends. How long a whole suite takes depends on what else the machine does.
+    private static readonly TimeSpan s_longestSilence = TimeSpan.FromMinutes(2);
 
     [FactWith(Judge)]
     public async Task TheQuickSuitesPass()
@@ -93,14 +97,24 @@ public sealed partial class LibiscsiTests(ITestOutputHelper output)
             RedirectStandardError = true,
         };
         using Process process = Process.Start(start)!;
-        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(2));
+        using var patience = new CancellationTokenSource(s_longestSilence);
         using CancellationTokenRegistration kill = patience.Token.Register(process.Kill);
-        string[] texts = await Task.WhenAll(
-            process.StandardOutput.ReadToEndAsync(),
-            process.StandardError.ReadToEndAsync()
-        );
+        string[] texts = await Task.WhenAll(ReadAsync(process.StandardOutput), ReadAsync(process.StandardError));
         await process.WaitForExitAsync();
-        return (process.ExitCode, string.Concat(texts));
+        string end = patience.IsCancellationRequested ? $"\nkilled after {s_longestSilence} without output" : "";
+        return (process.ExitCode, string.Concat(texts) + end);
+
+        async Task<string> ReadAsync(StreamReader reader)
+        {
+            var text = new StringBuilder();
+            while (await reader.ReadLineAsync() is { } line)
+            {
+                text.AppendLine(line);
+                patience.CancelAfter(s_longestSilence);
+            }
+
+            return text.ToString();
+        }
     }
 
     // Each suite has a process and a volume of its own, so that no failure spreads.
@@ -114,6 +128,7 @@ public sealed partial class LibiscsiTests(ITestOutputHelper output)
                 .Where(line => line.Split('.') is ["SCSI" or "iSCSI", _, _]),
         ];
         var verdicts = new List<Verdict>();
+        var failures = new List<string>();
         foreach (
             IGrouping<string, string> suite in tests
                 .GroupBy(test => test[..test.LastIndexOf('.')])
@@ -139,7 +154,12 @@ public sealed partial class LibiscsiTests(ITestOutputHelper output)
                     )),
             ];
             bool isGood = found.Length == suite.Count() && found.All(verdict => verdict.HasPassed);
-            verdicts.AddRange(isGood ? found : [new Verdict(suite.Key, HasPassed: false, IsSkipped: false)]);
+            verdicts.AddRange(found);
+            if (!isGood)
+            {
+                failures.Add($"{suite.Key} ended with {status}: {text[Math.Max(0, text.Length - 400)..]}");
+            }
+
             output.WriteLine(
                 $"{suite.Key}: {found.Length} tests in {Stopwatch.GetElapsedTime(began).TotalSeconds:F1} s; skipped: "
                     + string.Join(' ', found.Where(verdict => verdict.IsSkipped).Select(verdict => verdict.Name))
@@ -148,7 +168,7 @@ public sealed partial class LibiscsiTests(ITestOutputHelper output)
         }
 
         output.WriteLine($"SCSI: {PassedInScsi(verdicts)} passed");
-        Assert.Empty(verdicts.Where(verdict => !verdict.HasPassed).Select(verdict => verdict.Name));
+        Assert.True(failures.Count == 0, string.Join('\n', failures));
         return [.. verdicts];
     }
 
