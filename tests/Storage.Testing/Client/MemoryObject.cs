@@ -7,7 +7,8 @@ public sealed class MemoryObject
 {
     public const int BlockSize = 4096;
 
-    public SortedDictionary<long, byte[]> Blocks { get; } = [];
+    /// <summary>The blocks by their index. Clones share them, so a block is replaced and never changed.</summary>
+    public Dictionary<long, byte[]> Blocks { get; private init; } = [];
 
     public long Size { get; set; }
 
@@ -19,12 +20,12 @@ public sealed class MemoryObject
 
     public MemoryObject Clone()
     {
-        var copy = new MemoryObject { Size = Size, Version = Version };
-        foreach ((long index, byte[] block) in Blocks)
+        var copy = new MemoryObject
         {
-            copy.Blocks[index] = (byte[])block.Clone();
-        }
-
+            Size = Size,
+            Version = Version,
+            Blocks = new(Blocks),
+        };
         foreach ((string name, byte[] value) in Attributes)
         {
             copy.Attributes[name] = value;
@@ -46,12 +47,7 @@ public sealed class MemoryObject
             long index = offset / BlockSize;
             int within = (int)(offset % BlockSize);
             int count = Math.Min(data.Length, BlockSize - within);
-            if (!Blocks.TryGetValue(index, out byte[]? block))
-            {
-                Blocks[index] = block = new byte[BlockSize];
-            }
-
-            data[..count].CopyTo(block.AsSpan(within));
+            data[..count].CopyTo(Unshare(index)[within..]);
             data = data[count..];
             offset += count;
         }
@@ -93,9 +89,9 @@ public sealed class MemoryObject
             {
                 Blocks.Remove(index);
             }
-            else if (Blocks.TryGetValue(index, out byte[]? block))
+            else if (Blocks.ContainsKey(index))
             {
-                block.AsSpan(within, count).Clear();
+                Unshare(index).Slice(within, count).Clear();
             }
 
             offset += count;
@@ -117,7 +113,7 @@ public sealed class MemoryObject
         long end = Math.Min(Size, offset + length);
         long start = -1;
         long upTo = -1;
-        foreach (long index in Blocks.Keys)
+        foreach (long index in Blocks.Keys.Order())
         {
             long from = Math.Max(offset, index * BlockSize);
             long to = Math.Min(end, (index + 1) * BlockSize);
@@ -149,6 +145,9 @@ public sealed class MemoryObject
     public override string ToString() =>
         $"{Size} bytes, {Attributes.Count} attributes, omap: "
         + $"{string.Join(", ", Omap.Keys.Select(Encoding.UTF8.GetString))}";
+
+    private Span<byte> Unshare(long index) =>
+        Blocks[index] = Blocks.TryGetValue(index, out byte[]? shared) ? [.. shared] : new byte[BlockSize];
 
     private sealed class ByteOrder : IComparer<byte[]>
     {
