@@ -54,6 +54,7 @@ internal sealed class Supervisor(string folder, TimeSpan duration, long size, in
 
         if (_problems.Count == 0)
         {
+            Console.WriteLine("the last life runs fsck and compares the whole store, which may take minutes");
             Live(last: true, TimeSpan.FromSeconds(5), clock);
         }
 
