@@ -35,6 +35,7 @@ internal static class CopyComparison
 
                 foreach (ObjectId name in expected)
                 {
+                    AwaitWrites(cluster, first, group);
                     CompareObject(cluster, group, name, first, other);
                 }
             }
@@ -45,6 +46,18 @@ internal static class CopyComparison
                 cluster.Osds.Count(o => Array.IndexOf(mapping.Acting, o.Id) < 0 && List(o, group).Count > 0)
             );
         }
+    }
+
+    // Time passes while copies are read, and gateways go on writing their own records. Copies may differ until such a
+    // write is acknowledged.
+    private static void AwaitWrites(SimulatedCluster cluster, OsdNode primary, PgId group)
+    {
+        if (!AreDone() && !cluster.Loop.RunUntil(AreDone, TimeSpan.FromSeconds(30)))
+        {
+            throw new SimulationFailedException($"pg {group}: {primary.Name} still has writes in flight");
+        }
+
+        bool AreDone() => primary.FindGroup(group) is not { HasWritesInFlight: true };
     }
 
     private static List<ObjectId> List(OsdNode osd, PgId group)
