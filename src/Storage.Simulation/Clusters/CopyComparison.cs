@@ -19,11 +19,12 @@ internal static class CopyComparison
         {
             PgMapping mapping = map.Locate(group);
             OsdNode first = cluster.Osds[mapping.Primary.Value];
+            OsdNode[] others = [.. mapping.Acting.Skip(1).Select(id => cluster.Osds[id.Value])];
+            AwaitWrites(cluster, first, group);
             List<ObjectId> expected = List(first, group);
             cluster.Coverage.Count("check.objects", expected.Count);
-            foreach (OsdId id in mapping.Acting.AsSpan(1))
+            foreach (OsdNode other in others)
             {
-                OsdNode other = cluster.Osds[id.Value];
                 List<ObjectId> found = List(other, group);
                 if (!expected.SequenceEqual(found))
                 {
@@ -32,7 +33,10 @@ internal static class CopyComparison
                             + $"[{string.Join(' ', found)}]"
                     );
                 }
+            }
 
+            foreach (OsdNode other in others)
+            {
                 foreach (ObjectId name in expected)
                 {
                     AwaitWrites(cluster, first, group);
@@ -49,16 +53,13 @@ internal static class CopyComparison
     }
 
     // Time passes while copies are read, and gateways go on writing their own records. Copies may differ until such a
-    // write is acknowledged.
-    private static void AwaitWrites(SimulatedCluster cluster, OsdNode primary, PgId group)
-    {
-        if (!AreDone() && !cluster.Loop.RunUntil(AreDone, TimeSpan.FromSeconds(30)))
-        {
-            throw new SimulationFailedException($"pg {group}: {primary.Name} still has writes in flight");
-        }
-
-        bool AreDone() => primary.FindGroup(group) is not { HasWritesInFlight: true };
-    }
+    // write is acknowledged, so whatever is compared is asked of both stores at one moment without any.
+    private static void AwaitWrites(SimulatedCluster cluster, OsdNode primary, PgId group) =>
+        cluster.Await(
+            () => primary.FindGroup(group) is not { HasWritesInFlight: true },
+            TimeSpan.FromSeconds(30),
+            $"pg {group}: {primary.Name} does not end its writes"
+        );
 
     private static List<ObjectId> List(OsdNode osd, PgId group)
     {
@@ -108,8 +109,10 @@ internal static class CopyComparison
             return; // DecodeCheck looks at their data
         }
 
-        byte[] leftData = Read(cluster, first, collection, id, (int)leftSize);
-        byte[] rightData = Read(cluster, other, collection, id, (int)rightSize);
+        var leftRead = PendingRead.Begin(first, collection, id, (int)leftSize);
+        var rightRead = PendingRead.Begin(other, collection, id, (int)rightSize);
+        byte[] leftData = leftRead.AwaitData();
+        byte[] rightData = rightRead.AwaitData();
         if (!leftData.AsSpan().SequenceEqual(rightData))
         {
             throw Differs($"data, first at byte {leftData.AsSpan().CommonPrefixLength(rightData)} of {leftSize}");
@@ -129,30 +132,31 @@ internal static class CopyComparison
             $"{attribute.Key}={Convert.ToHexString(StoredGroups.SharedValueOf(attribute.Key, attribute.Value.Span))}";
     }
 
-    private static byte[] Read(SimulatedCluster cluster, OsdNode osd, CollectionId collection, ObjectId id, int length)
+    private sealed class PendingRead(OsdNode osd, CollectionId collection, ObjectId id) : IReadCompletion
     {
-        var read = new PendingRead();
-        osd.Store!.Read(collection, id, 0, length, read, 0);
-        cluster.Await(() => read.Status is not null, TimeSpan.FromSeconds(5), $"{osd.Name} does not answer a read");
-        if (read.Status != ReadStatus.Ok)
+        private ReadStatus? _status;
+        private byte[] _data = [];
+
+        public static PendingRead Begin(OsdNode osd, CollectionId collection, ObjectId id, int length)
         {
-            throw new SimulationFailedException($"{osd.Name}, pg {collection}, {id}: {read.Status}");
+            var read = new PendingRead(osd, collection, id);
+            osd.Store!.Read(collection, id, 0, length, read, 0);
+            return read;
         }
 
-        return read.Data;
-    }
-
-    private sealed class PendingRead : IReadCompletion
-    {
-        public ReadStatus? Status { get; private set; }
-
-        public byte[] Data { get; private set; } = [];
+        public byte[] AwaitData()
+        {
+            osd.Cluster.Await(() => _status is not null, TimeSpan.FromSeconds(5), $"{osd.Name} does not answer a read");
+            return _status == ReadStatus.Ok
+                ? _data
+                : throw new SimulationFailedException($"{osd.Name}, pg {collection}, {id}: {_status}");
+        }
 
         public void OnRead(ulong token, ReadStatus status, Reactor.BufferSegment data)
         {
-            Data = data.Span.ToArray();
+            _data = data.Span.ToArray();
             data.Buffer?.Release();
-            Status = status;
+            _status = status;
         }
     }
 }
