@@ -19,14 +19,18 @@ internal static class SimulateCommand
         };
         var seeds = new Option<string?>("--seeds") { Description = "Run these seeds, FIRST..LAST." };
         var jobs = new Option<int>("--jobs") { Description = "Seeds that run at once.", DefaultValueFactory = _ => 1 };
-        var scenario = new Option<string>("--scenario")
+        var scenario = new Option<string[]>("--scenario")
         {
-            Description = $"A fault mix: {string.Join(", ", Scenario.Named.Select(named => named.Name))}, or a file.",
-            DefaultValueFactory = _ => "default",
+            Description =
+                $"A fault mix: {string.Join(", ", Scenario.Named.Select(named => named.Name))}, or a file. "
+                + "Repeat it to run the seeds of several.",
+            DefaultValueFactory = _ => ["default"],
         };
-        var redundancy = new Option<string?>("--redundancy")
+        var redundancy = new Option<string[]>("--redundancy")
         {
-            Description = "Run the scenario on a pool with this erasure code, such as 4+2, instead of copies.",
+            Description =
+                "Run the scenario on a pool with this erasure code, such as 4+2, instead of copies. "
+                + "Repeat it for several codes.",
         };
         var incident = new Option<string?>("--incident")
         {
@@ -99,22 +103,16 @@ internal static class SimulateCommand
                     throw new OperatorException("--jobs takes 1 to 256.");
                 }
 
-                Scenario chosen = Scenario.Load(run.Get(scenario) ?? "default");
-                if (run.Get(redundancy) is { } code)
+                if (run.Get(standard) && run.Has(redundancy))
                 {
-                    chosen = run.Get(standard)
-                        ? throw new OperatorException("--standard chooses its own codes: leave --redundancy out.")
-                        : ErasureScenarios.WithRedundancy(chosen, code);
+                    throw new OperatorException("--standard chooses its own codes: leave --redundancy out.");
                 }
 
-                if (run.Get(incident) is { } file)
+                if (run.Has(incident) && (run.Has(scenario) || run.Has(redundancy) || run.Has(standard)))
                 {
-                    chosen =
-                        run.Has(scenario) || run.Has(redundancy) || run.Has(standard)
-                            ? throw new OperatorException(
-                                "--incident chooses the scenario: leave --scenario, --redundancy and --standard out."
-                            )
-                            : IncidentScenario.Of(IncidentFile.Load(file), Console.Error.WriteLine);
+                    throw new OperatorException(
+                        "--incident chooses the scenario: leave --scenario, --redundancy and --standard out."
+                    );
                 }
 
                 var request = new SimulationRequest
@@ -122,11 +120,6 @@ internal static class SimulateCommand
                     FirstSeed = first,
                     LastSeed = last,
                     Jobs = run.Get(jobs),
-                    Scenario = chosen,
-                    ReplayOptions =
-                        run.Get(standard) ? null
-                        : run.Get(incident) is { } path ? $"--incident {ShellWord.Quote(path)}"
-                        : SimulationRunner.ScenarioOptions(run.Get(scenario) ?? "default", run.Get(redundancy)),
                     Json = run.Json,
                     ShowProgress = !run.Json && !run.Get(logSeeds) && !Console.IsOutputRedirected,
                     SeedLog = run.Get(logSeeds) ? Console.Error : null,
@@ -136,12 +129,41 @@ internal static class SimulateCommand
                     RequiredCoverage = run.Get(requireCoverage) ? StandardRuns.Required : null,
                     ShrinkFor = TimeSpan.FromSeconds(Math.Clamp(run.Get(shrink), 0, 86_400)),
                 };
+                SimulationRequest[] parts = run.Get(incident) is { } file
+                    ? [ForIncident(request, file)]
+                    : [.. ForScenarios(request, run.Get(scenario) ?? [], run.Get(redundancy) ?? [])];
+                if (run.Json && parts.Length > 1)
+                {
+                    throw new OperatorException("--json describes one run: give --scenario and --redundancy once.");
+                }
+
                 return Task.FromResult(
                     run.Get(standard)
                         ? SimulationRunner.RunStandard(request, Console.Out, cancellation)
-                        : SimulationRunner.Run(request, Console.Out, cancellation)
+                        : SimulationRunner.RunEach(parts, Console.Out, cancellation)
                 );
             }
         );
     }
+
+    private static SimulationRequest ForIncident(SimulationRequest request, string file) =>
+        request with
+        {
+            Scenario = IncidentScenario.Of(IncidentFile.Load(file), Console.Error.WriteLine),
+            ReplayOptions = $"--incident {ShellWord.Quote(file)}",
+        };
+
+    private static IEnumerable<SimulationRequest> ForScenarios(
+        SimulationRequest request,
+        string[] names,
+        string[] codes
+    ) =>
+        from name in names
+        let scenario = Scenario.Load(name)
+        from code in codes.DefaultIfEmpty()
+        select request with
+        {
+            Scenario = code is null ? scenario : ErasureScenarios.WithRedundancy(scenario, code),
+            ReplayOptions = SimulationRunner.ScenarioOptions(name, code),
+        };
 }

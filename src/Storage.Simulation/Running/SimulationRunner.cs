@@ -93,10 +93,53 @@ public static class SimulationRunner
     public static int Run(SimulationRequest request, TextWriter output, CancellationToken cancellation = default)
     {
         ArgumentNullException.ThrowIfNull(request);
+        return RunEach([request], output, cancellation);
+    }
+
+    /// <summary>Runs one request after the other, each under a heading if there are several. They share the compiled
+    /// code, which costs a new process as much as dozens of seeds.</summary>
+    /// <param name="requests">What to run; the paths that they require may be reached by any of them.</param>
+    /// <param name="output">Where results go.</param>
+    /// <param name="cancellation">Stops after the seeds under way.</param>
+    /// <returns>Exit code: 0 if all seeds passed and all required paths were reached, otherwise 1.</returns>
+    public static int RunEach(
+        IReadOnlyList<SimulationRequest> requests,
+        TextWriter output,
+        CancellationToken cancellation = default
+    )
+    {
+        ArgumentNullException.ThrowIfNull(requests);
         ArgumentNullException.ThrowIfNull(output);
         var coverage = new Tracing.Coverage();
-        int exit = new Batch(request, output, coverage, cancellation).Run();
-        return Math.Max(exit, Require(request, output, coverage));
+        int exit = 0;
+        foreach (SimulationRequest request in requests)
+        {
+            if (requests.Count > 1)
+            {
+                string code = request.Scenario.Layout is { } layout ? $" on {layout}" : "";
+                output.WriteLine($"{request.Scenario.Name}{code}: seeds {request.FirstSeed} to {request.LastSeed}");
+            }
+
+            exit = Math.Max(exit, new Batch(request, output, coverage, cancellation).Run());
+            if (exit != 0 && !request.KeepGoing)
+            {
+                return exit;
+            }
+
+            if (cancellation.IsCancellationRequested)
+            {
+                break;
+            }
+        }
+
+        string[] required = [.. requests.SelectMany(request => request.RequiredCoverage ?? []).Distinct()];
+        if (StandardRuns.Missing(required, coverage.Counts) is { Count: > 0 } missing)
+        {
+            output.WriteLine($"never reached: {string.Join(", ", missing)}");
+            return 1;
+        }
+
+        return exit;
     }
 
     /// <summary>Runs the standard set of seeds of every scenario; fails also if a named path is never
@@ -112,40 +155,16 @@ public static class SimulationRunner
     )
     {
         ArgumentNullException.ThrowIfNull(request);
-        ArgumentNullException.ThrowIfNull(output);
-        var coverage = new Tracing.Coverage();
-        int exit = 0;
-        foreach ((string scenario, ulong first, ulong last) in StandardRuns.Sets)
-        {
-            output.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{scenario}: seeds {first} to {last}"));
-            SimulationRequest part = request with
+        IEnumerable<SimulationRequest> parts = StandardRuns.Sets.Select(set =>
+            request with
             {
-                Scenario = Scenario.Load(scenario),
-                FirstSeed = first,
-                LastSeed = last,
-            };
-            exit = Math.Max(exit, new Batch(part, output, coverage, cancellation).Run());
-            if (cancellation.IsCancellationRequested || (exit != 0 && !request.KeepGoing))
-            {
-                return exit;
+                Scenario = Scenario.Load(set.Scenario),
+                FirstSeed = set.First,
+                LastSeed = set.Last,
+                RequiredCoverage = StandardRuns.Required,
             }
-        }
-
-        return Math.Max(exit, Require(request with { RequiredCoverage = StandardRuns.Required }, output, coverage));
-    }
-
-    private static int Require(SimulationRequest request, TextWriter output, Tracing.Coverage coverage)
-    {
-        if (
-            request.RequiredCoverage is not { } required
-            || StandardRuns.Missing(required, coverage.Counts) is not { Count: > 0 } missing
-        )
-        {
-            return 0;
-        }
-
-        output.WriteLine($"never reached: {string.Join(", ", missing)}");
-        return 1;
+        );
+        return RunEach([.. parts], output, cancellation);
     }
 
     private sealed class Batch(
