@@ -71,6 +71,34 @@ public sealed class SickOsdTests
         cluster.WaitClean();
     }
 
+    [Theory]
+    [InlineData(0, true, 4)] // The primary has its shard gathered by another member.
+    [InlineData(5, true, 4)]
+    [InlineData(0, false, 9)] // Before the monitors' verdict the disk is waited for, but only once.
+    [InlineData(5, false, 9)]
+    public void Shards_are_rebuilt_around_a_hung_disk(int behind, bool isMarked, int seconds)
+    {
+        var cluster = new OsdCluster(6, layout: new StripeLayout(4, 2, 4096));
+        cluster.WaitClean();
+        OsdId[] members = cluster.Monitor.Map.Locate(cluster.Group).Acting;
+        cluster.Crash(members[behind].Value);
+        byte[] data = new byte[64 << 10];
+        new Random(1).NextBytes(data);
+        string[] names = [.. Enumerable.Range(0, 40).Select(number => $"object{number}")];
+        Assert.All(names, name => Assert.Equal(ResultCode.Ok, cluster.Write(name, data)));
+
+        OsdId sick = members[1..5].Min();
+        cluster.Disk(sick.Value).Hanging = BlockOperations.Reads;
+        if (isMarked)
+        {
+            Mark(cluster, sick, SickState.Sick);
+        }
+
+        cluster.Start(members[behind].Value);
+        cluster.RunUntil(() => cluster.StateOf(cluster.Group).Contains("clean"), "the shards are rebuilt", seconds);
+        Assert.All(names, name => Assert.Equal(data, cluster.Read(name)));
+    }
+
     private static async Task<byte[]> ReadBlockAsync(ObjectClient client, int offset)
     {
         var operation = new ObjectOperation().Add(OperationCode.Read, offset, 4096);

@@ -11,6 +11,7 @@ internal sealed class ShardPools
     private static readonly TimeSpan s_longestAvoidance = TimeSpan.FromSeconds(32);
 
     private readonly Dictionary<OsdId, (TimeSpan Until, TimeSpan For)> _slow = [];
+    private readonly Dictionary<OsdId, TimeSpan> _stalledUntil = [];
 
     public BlockEdits Edits { get; } = new();
 
@@ -28,6 +29,12 @@ internal sealed class ShardPools
     /// <summary>Whether reads go around an OSD, because it has answered late.</summary>
     public bool IsSlow(OsdId osd, TimeSpan now) =>
         _slow.Count > 0 && _slow.TryGetValue(osd, out (TimeSpan Until, TimeSpan For) slow) && now < slow.Until;
+
+    /// <summary>Whether recovery goes around an OSD, because it has not answered for seconds.</summary>
+    public bool IsStalled(OsdId osd, TimeSpan now) => _stalledUntil.TryGetValue(osd, out TimeSpan until) && now < until;
+
+    /// <summary>An OSD has let recovery wait. It is avoided for long enough that the monitors can judge it.</summary>
+    public void MarkStalled(OsdId osd, TimeSpan now) => _stalledUntil[osd] = now + s_longestAvoidance;
 
     /// <summary>An OSD has answered late. One that does so again soon after it was avoided is avoided twice as
     /// long, because each try holds a client up.</summary>

@@ -76,7 +76,10 @@ internal sealed class ShardReader(
         }
         else
         {
-            gather.Sources.AddRange(sources);
+            foreach (ShardSource source in sources)
+            {
+                gather.Sources.Add(_pools.IsStalled(source.Osd, host.Now) ? source with { IsDoubtful = true } : source);
+            }
         }
 
         return gather;
@@ -124,9 +127,11 @@ internal sealed class ShardReader(
             peer is null
                 ? state.Missing.ContainsKey(id)
                 : !peer.IsActivated || !peer.Info.Covers(id) || peer.Missing.ContainsKey(id)
-        ) || (avoidsSlow && IsSlow(peer?.Osd ?? state.Self));
+        ) || IsAvoided(peer?.Osd ?? state.Self, avoidsSlow);
 
-    private bool IsSlow(OsdId osd) => _pools.IsSlow(osd, host.Now) || state.Map.IsSick(osd);
+    // Recovery can wait for a busy OSD. A hung disk would hold each object, and the writes to it, for seconds.
+    private bool IsAvoided(OsdId osd, bool avoidsSlow) =>
+        state.Map.IsSick(osd) || (avoidsSlow ? _pools.IsSlow(osd, host.Now) : _pools.IsStalled(osd, host.Now));
 
     private void Advance(ShardGather gather)
     {
@@ -348,6 +353,11 @@ internal sealed class ShardReader(
             host.Counters.SlowShardReads++;
             piece.IsLate = true;
             _pools.MarkSlow(osd, host.Now);
+            if (!gather.IsUrgent)
+            {
+                _pools.MarkStalled(osd, host.Now);
+            }
+
             Advance(gather);
         }
         else if (host.Now >= piece.DueAt)
