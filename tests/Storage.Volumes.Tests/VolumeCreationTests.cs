@@ -144,6 +144,18 @@ public sealed class VolumeCreationTests
         });
 
     [Fact]
+    public void ACommandThatIsOvertakenLeavesNothingThoughATierGoesWhileItClearsUp() =>
+        _world.Run(async () =>
+        {
+            List<string> before = await BeginAsync();
+            var client = new OvertakenClient(_world.Cluster.Client, () => MakeAsync(Store, "create"));
+            var loser = new VolumeStore(client, _world.Cluster.Loop.TimeProvider, new Random(77));
+            Assert.True(await IsRefusedAsync(MakeAsync(loser, "create")));
+            await _world.RemoveAsync("fast/new");
+            Assert.Equal(before, await StoredAsync());
+        });
+
+    [Fact]
     public void ACloneByAUserWhoMayOnlyReadTheParentLeavesNothing() =>
         _world.Run(async () =>
         {
@@ -290,6 +302,40 @@ public sealed class VolumeCreationTests
 
             result.Dispose();
             return OperationResult.Create(ResultCode.InDoubt);
+        }
+    }
+
+    // Another command runs just before the header is written. From the refusal of the name on, each write meets the
+    // removal of its tier: it is sent again if that is allowed, and else ends in doubt.
+    private sealed class OvertakenClient(IObjectClient client, Func<Task> overtake) : PassingClient(client)
+    {
+        private bool _isRefused;
+
+        public override async ValueTask<OperationResult> ExecuteAsync(
+            long pool,
+            string objectName,
+            ObjectOperation operation,
+            OperationContext context,
+            CancellationToken cancellation = default
+        )
+        {
+            if (operation.IsWrite && _isRefused)
+            {
+                if (!context.IsRepeatable)
+                {
+                    return OperationResult.Create(ResultCode.InDoubt);
+                }
+
+                (await Inner.ExecuteAsync(pool, objectName, operation, context, cancellation)).Dispose();
+            }
+            else if (operation.IsWrite && objectName != VolumeObjects.Directory)
+            {
+                await overtake();
+            }
+
+            OperationResult result = await Inner.ExecuteAsync(pool, objectName, operation, context, cancellation);
+            _isRefused |= result.Result == ResultCode.GuardFailed;
+            return result;
         }
     }
 }

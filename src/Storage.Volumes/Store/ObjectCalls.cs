@@ -14,14 +14,18 @@ public static class ObjectCalls
         CancellationToken cancellation,
         bool evenIfFull = false,
         MaintenanceLock? held = null,
-        ulong owner = 0
+        ulong owner = 0,
+        bool isRepeatable = false
     )
     {
         using OperationResult result = await client.ExecuteAsync(
             pool,
             name,
             operation,
-            new OperationContext(EvenIfFull: evenIfFull, LockOwner: held?.Owner ?? owner),
+            new OperationContext(EvenIfFull: evenIfFull, LockOwner: held?.Owner ?? owner)
+            {
+                IsRepeatable = isRepeatable,
+            },
             cancellation
         );
         return result.Result;

@@ -199,14 +199,15 @@ public sealed class ObjectMaps(VolumeStore store)
     }
 
     // Of a volume that has no data any more.
-    internal async ValueTask RemoveMapAsync(VolumeInfo info, CancellationToken cancellation)
+    internal async ValueTask RemoveMapAsync(VolumeInfo info, CancellationToken cancellation, bool isRepeatable = false)
     {
         ResultCode result = await store.Client.TryRunAsync(
             info.PoolId,
             ObjectMap.NameOf(info.Id),
             new ObjectOperation().Add(OperationCode.Remove),
             cancellation,
-            evenIfFull: true
+            evenIfFull: true,
+            isRepeatable: isRepeatable
         );
         ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.NotFound,

@@ -128,7 +128,8 @@ public sealed class VolumeCreation(VolumeStore store)
     /// <summary>Removes what <see cref="BeginAsync"/> has made.</summary>
     internal async ValueTask GiveUpAsync(VolumeInfo info, CancellationToken cancellation)
     {
-        await store.Removal.DropAsync(info, cancellation);
+        // The id was drawn for this attempt alone. That of a moved volume or of a parent's copy can be used again.
+        await store.Removal.DropAsync(info, cancellation, isRepeatable: true);
         await ForgetAsync(info.PoolId, info.Name.Name, info.Id, cancellation);
     }
 
@@ -305,6 +306,14 @@ public sealed class VolumeCreation(VolumeStore store)
             cancellation
         );
 
+    // An intent never becomes valid again, so it can be revoked and forgotten twice.
     private ValueTask<ResultCode> ChangeAsync(long pool, ObjectOperation operation, CancellationToken cancellation) =>
-        store.Client.TryRunAsync(pool, VolumeObjects.Directory, operation, cancellation, evenIfFull: true);
+        store.Client.TryRunAsync(
+            pool,
+            VolumeObjects.Directory,
+            operation,
+            cancellation,
+            evenIfFull: true,
+            isRepeatable: true
+        );
 }

@@ -111,17 +111,18 @@ public sealed class VolumeRemoval(VolumeStore store)
         );
 
     // Removes a volume that has no data.
-    internal async ValueTask DropAsync(VolumeInfo info, CancellationToken cancellation)
+    internal async ValueTask DropAsync(VolumeInfo info, CancellationToken cancellation, bool isRepeatable = false)
     {
         await store.Clones.LeaveParentsAsync(info, cancellation);
-        await store.Maps.RemoveMapAsync(info, cancellation);
+        await store.Maps.RemoveMapAsync(info, cancellation, isRepeatable);
         await FormerPlaces.ForgetAsync(store, info, cancellation);
         ResultCode result = await store.Client.TryRunAsync(
             info.PoolId,
             info.HeaderObject,
             new ObjectOperation().Add(OperationCode.Remove),
             cancellation,
-            evenIfFull: true
+            evenIfFull: true,
+            isRepeatable: isRepeatable
         );
         ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.NotFound,
