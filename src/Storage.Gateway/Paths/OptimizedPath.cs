@@ -60,7 +60,10 @@ internal sealed class OptimizedPath
         }
 
         bool hasJustMoved = _moved is { } moved && _time.GetElapsedTime(moved) < s_justMoved;
-        if (_announced.Gateway is null || held >= (hasJustMoved ? s_settlingAfterMove : s_settling))
+
+        // On a slow cluster the announced gateway needs as long to get the lock back as this one needed to get it.
+        TimeSpan settling = (hasJustMoved ? s_settlingAfterMove : s_settling) + _lease.WaitedFor;
+        if (_announced.Gateway is null || held >= settling)
         {
             _work = TryAsync(_announced.AnnounceAsync);
         }

@@ -72,6 +72,9 @@ public sealed class LockLease : IDisposable
     /// <summary>For how long the lock has been held without a break; null unless <see cref="IsValid"/>.</summary>
     public TimeSpan? HeldFor => IsValid ? _lock.HeldFor : null;
 
+    /// <summary>How long it took to get the lock; zero unless <see cref="IsValid"/>.</summary>
+    public TimeSpan WaitedFor => IsValid ? _lock.WaitedFor : TimeSpan.Zero;
+
     internal bool IsWaiting => _user.IsWaiting;
 
     private VolumeLockTimes Times => _gateway.Store.LockTimes;

@@ -108,6 +108,9 @@ public sealed class VolumeLock
     /// <summary>The time since it was last taken.</summary>
     internal TimeSpan HeldFor => _time.GetElapsedTime(_taken);
 
+    /// <summary>While it is held: how long it took to get it.</summary>
+    internal TimeSpan WaitedFor => _time.GetElapsedTime(_waitingSince, _taken);
+
     /// <summary>Stands for the writes that read before they write.</summary>
     internal LockPins Pins { get; }
 

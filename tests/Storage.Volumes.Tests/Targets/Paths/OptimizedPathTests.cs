@@ -84,6 +84,28 @@ public sealed class OptimizedPathTests
             }
         });
 
+    [Theory]
+    [InlineData(0.3)]
+    [InlineData(0.45)]
+    [InlineData(0.6)]
+    public void A_host_does_not_chase_the_path_on_a_slow_cluster(double secondsOfAWrite) =>
+        _world.Run(async () =>
+        {
+            (TargetSession a, TargetSession b) = await _world.OpenBothAsync();
+            await a.FillAsync(0, 1);
+            await _world.WaitAsync(5);
+            _world.Gate = (_, operation) => operation.IsWrite ? _world.WaitAsync(secondsOfAWrite) : Task.CompletedTask;
+            await b.FillAsync(0, 2); // one stray request
+            var used = new List<ushort>();
+            while (used.Count < 12)
+            {
+                used.Add(a.OptimizedPortal);
+                await (used[^1] == 1 ? a : b).FillAsync(0, 3);
+            }
+
+            Assert.Equal(Enumerable.Repeat(used[0], used.Count), used);
+        });
+
     // Each text names a host's gateways. The first host loses its path to A, which is optimized. Hosts spread their
     // requests over all paths that are not optimized, as dm-multipath does, or use only the first, as NVMe does.
     [Theory]
