@@ -78,6 +78,11 @@ internal sealed class SimulatedSite(ClientNode node, int number, Action<Exceptio
             Task agent = new MirrorAgent(Through(life), Describe).RunAsync(term.Token);
             while (!life.IsDead && !isOver() && (IsCalm || _random.Next(60) > 0))
             {
+                if (IsCalm)
+                {
+                    life.Spare();
+                }
+
                 await WaitAsync(400);
             }
 

@@ -34,6 +34,7 @@ internal sealed class RunClock(SimulatedCluster cluster, History history, GroupF
     /// <summary>Lets time pass until the condition holds; at the deadline the run fails with that text.</summary>
     public void Await(Func<bool> condition, TimeSpan deadline, string otherwise, Func<string?>? detail = null)
     {
+        TimeSpan began = cluster.Loop.Now;
         while (!condition())
         {
             ThrowIfBroken();
@@ -42,7 +43,7 @@ internal sealed class RunClock(SimulatedCluster cluster, History history, GroupF
                 throw new SimulationFailedException(
                     string.Create(
                         CultureInfo.InvariantCulture,
-                        $"{otherwise} {cluster.Scenario.ConvergenceBound.TotalSeconds} s after the last fault; "
+                        $"{otherwise} after a wait of {(cluster.Loop.Now - began).TotalSeconds:F0} s; "
                             + $"{detail?.Invoke() ?? Waiting()}"
                     )
                 );

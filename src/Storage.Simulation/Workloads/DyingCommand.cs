@@ -24,6 +24,9 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
     /// <summary>Told of each lock owner before it is fenced; may be null.</summary>
     public Action<ulong>? Fencing { get; init; }
 
+    /// <summary>Lets it live on for ever, unless it has died.</summary>
+    public void Spare() => _left = IsDead ? _left : int.MaxValue;
+
     public override ValueTask<OperationResult> ExecuteAsync(
         long pool,
         string objectName,
