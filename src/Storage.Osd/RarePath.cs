@@ -352,7 +352,7 @@ public enum RarePath
     /// <summary>A source was told that its object stays.</summary>
     MoveCalledOff,
 
-    /// <summary>A move or a settling ran out of time.</summary>
+    /// <summary>A move or a settling ran out of time, or a move has met an unfound object.</summary>
     MoveTimedOut,
 
     /// <summary>A directory's stub was set to where the object lives.</summary>

@@ -102,6 +102,10 @@ internal sealed partial class PlacementGroup
         {
             _operations.Fail(id);
         }
+        else
+        {
+            _host.Tiers.GiveWay(_state.Pool, id);
+        }
     }
 
     void IRecoveryEvents.OnTargetFull() => _backfiller.Reservation.SuspendTooFull();

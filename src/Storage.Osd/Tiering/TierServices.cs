@@ -24,6 +24,7 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
     private static readonly TimeSpan s_pauseAfterFailure = TimeSpan.FromMilliseconds(50);
 
     private readonly Dictionary<(long Owner, string Name), Task> _running = [];
+    private readonly Dictionary<(long Owner, string Name), CancellationTokenSource> _limitsOfMoves = [];
     private ObjectClient? _client;
     private ObjectMover? _mover;
 
@@ -64,7 +65,8 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
                     ? await mover.MoveAsync(from.OwnerId, id.Name, from.Id, to, claim, stop)
                     : result;
             },
-            done
+            done,
+            givesWay: true
         );
 
     /// <summary>Settles an object in the background; see <see cref="ObjectMover.SettleAsync"/>.</summary>
@@ -90,6 +92,10 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
             state.Loop.Schedule(isAtRest ? TimeSpan.Zero : s_pauseAfterFailure, _ => Tell(done, isAtRest), null)
         );
 
+    // By its timer, because the caller is in the middle of a PG's work.
+    public void GiveWay(PoolInfo pool, ObjectId id) =>
+        _limitsOfMoves.GetValueOrDefault((pool.OwnerId, id.Name))?.CancelAfter(TimeSpan.Zero);
+
     /// <summary>The daemon ends.</summary>
     public void Close() => _client?.Dispose();
 
@@ -111,7 +117,8 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
         ObjectId id,
         TimeSpan limit,
         Func<ObjectMover, CancellationToken, Task<MoveResult>> work,
-        Action<MoveResult> done
+        Action<MoveResult> done,
+        bool givesWay = false
     )
     {
         (long, string) key = (pool.OwnerId, id.Name);
@@ -124,7 +131,14 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
         {
             try
             {
-                MoveResult result = await WorkAsync(before, limit, work);
+                using var timeout = new CancellationTokenSource(limit, state.Loop.TimeProvider);
+                bool isListed = givesWay && _limitsOfMoves.TryAdd(key, timeout);
+                MoveResult result = await WorkAsync(before, work, timeout.Token);
+                if (isListed)
+                {
+                    _limitsOfMoves.Remove(key);
+                }
+
                 if (_running.GetValueOrDefault(key) == ended.Task)
                 {
                     _running.Remove(key);
@@ -143,18 +157,17 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
 
     private async Task<MoveResult> WorkAsync(
         Task before,
-        TimeSpan limit,
-        Func<ObjectMover, CancellationToken, Task<MoveResult>> work
+        Func<ObjectMover, CancellationToken, Task<MoveResult>> work,
+        CancellationToken timeout
     )
     {
-        using var timeout = new CancellationTokenSource(limit, state.Loop.TimeProvider);
         try
         {
-            await before.WaitAsync(timeout.Token);
+            await before.WaitAsync(timeout);
             ObjectDisposedException.ThrowIf(!state.IsRunning, this);
             ObjectMover mover = _mover ??= Connect();
-            await _client!.WaitForMapAsync(state.Epoch, timeout.Token);
-            return await work(mover, timeout.Token);
+            await _client!.WaitForMapAsync(state.Epoch, timeout);
+            return await work(mover, timeout);
         }
         catch (OperationCanceledException) when (timeout.IsCancellationRequested)
         {

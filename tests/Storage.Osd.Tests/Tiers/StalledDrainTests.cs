@@ -53,6 +53,30 @@ public sealed class StalledDrainTests
         AwaitEmpty();
     }
 
+    [Fact]
+    public void A_move_gives_its_turn_back_while_its_object_is_salvaged()
+    {
+        byte[] data = new byte[16 << 10];
+        new Random(1).NextBytes(data);
+        Assert.Equal(ResultCode.Ok, _cluster.Write(Name, data));
+        int[] osds = [0, 1, 2];
+        var collection = new CollectionId(_cluster.Group);
+        Assert.All(osds, osd => Assert.True(_cluster.Store(osd).FlipBit(collection, Placement.ObjectOf(Name), 0)));
+        _cluster.AddTier();
+        Drain(Pool);
+        _cluster.RunUntil(() => _cluster.StateOf(_cluster.Group).Contains("unfound"), "the move meets the damage");
+        _cluster.RunFor(0.5);
+        Assert.Equal(0, osds.Sum(osd => _cluster.Daemon(osd).MovesUnderWay));
+
+        AwaitEmpty();
+        Assert.Equal(1, osds.Sum(osd => _cluster.Reached(osd, RarePath.ObjectSalvaged)));
+        using Client.OperationResult read = _cluster.Execute(
+            Name,
+            new ObjectOperation().Add(OperationCode.Read, 4096, 12 << 10)
+        );
+        Assert.Equal(data[4096..], read.DataOf(0).Span.ToArray());
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

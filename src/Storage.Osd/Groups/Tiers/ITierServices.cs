@@ -22,4 +22,7 @@ internal interface ITierServices
     /// <param name="id">The object.</param>
     /// <param name="done">Called later, and within seconds, with whether the object is at rest.</param>
     void SettleNow(PoolInfo pool, ObjectId id, Action<bool> done);
+
+    /// <summary>Ends the background move of an object that cannot be read now, so that others get its turn.</summary>
+    void GiveWay(PoolInfo pool, ObjectId id);
 }
