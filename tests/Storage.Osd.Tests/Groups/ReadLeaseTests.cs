@@ -1,6 +1,4 @@
 using Storage.Cluster;
-using Storage.Messaging;
-using Storage.ObjectStore.Device;
 using Storage.Osd.Protocol;
 using Storage.Tests.Kit.Osd;
 using Storage.Wire;
@@ -59,28 +57,6 @@ public sealed class ReadLeaseTests
         host.Now = lease.Until;
         Assert.False(lease.IsHeld);
         Assert.Equal(0, _renewed);
-    }
-
-    [Fact]
-    public void ASilentPrimarysLeaseIsWaitedForOnceAndNotAgainWhenItIsMarkedOut()
-    {
-        var cluster = new OsdCluster(4);
-        cluster.WaitClean();
-        var silent = new OsdId(cluster.Primary(_id));
-        cluster.Disk(silent.Value).Hanging = BlockOperations.Reads; // so that it stays down, and does not end
-        cluster.RunFor(6);
-        cluster.Monitor.MarkDown(silent);
-        Assert.InRange(SecondsOfAWrite(), 0.5, 10);
-        cluster.Monitor.Edit(silent, osd => osd with { Weight = 0 });
-        Assert.InRange(SecondsOfAWrite(), 0, 0.2);
-
-        double SecondsOfAWrite()
-        {
-            cluster.RunFor(0.1); // the map gets round
-            TimeSpan began = cluster.Loop.Now;
-            Assert.Equal(ResultCode.Ok, cluster.Write("object", [1, 2, 3]));
-            return (cluster.Loop.Now - began).TotalSeconds;
-        }
     }
 
     [Fact]

@@ -49,7 +49,7 @@ internal sealed class ReadLease(
     {
         bool needed = state.History.HasGap,
             dead = false; // an interval that nobody knows of had a primary too
-        foreach (PastInterval interval in SinceLastStart())
+        foreach (PastInterval interval in state.Map.Stretch is null ? state.History.Past : SinceLastStart())
         {
             // One who is up has answered us in this interval, and stopped serving in his.
             bool mayServe = interval.Primary != state.Self && !state.Map.IsUp(interval.Primary);
