@@ -24,6 +24,7 @@ public sealed class BadLinkTests
     [InlineData(LinkCondition.Silent, 15, "^[02]$")]
     [InlineData(LinkCondition.Lossy, 14, "^$")]
     [InlineData(LinkCondition.Lossy, 20, "^[02]$")]
+    [InlineData(LinkCondition.Recovering, 40, "^$")]
     public void OneEndOfASingleLinkIsBlamedIfItStaysBad(LinkCondition condition, int seconds, string blamed) =>
         Assert.Matches(blamed, Judge(condition, ("02 20", seconds)));
 

@@ -1,3 +1,4 @@
+using Storage.Simulation.Faults;
 using Storage.Simulation.Running;
 using Storage.Tests.Kit.Tools;
 using Xunit;
@@ -101,13 +102,24 @@ public sealed class ScenarioFileSimulationTests
     public void APgBetweenTwoLeasesStillHasItsObjects() =>
         Assert.Contains("osd.lease_missing", RunOnTiers("filling-disks", 276331158).Coverage.Keys);
 
-    // In this seed a link has lost packets, and the monitors' verdict comes 12 s after the network has healed.
+    // In this seed a link has lost packets, and the monitors' verdict is due 12 s after the network has healed.
     [Fact]
-    public void AnOsdThatIsSetAsideForAPastLossOfPacketsReturns()
+    public void NoOsdIsSetAsideForAPastLossOfPackets()
     {
         SimulationResult result = Run("sim-bad-cables", 926861959);
 
-        Assert.Equal((1, 1), (result.Coverage["check.links_recover"], result.Coverage["mon.set_aside"]));
+        Assert.Equal(1, result.Coverage["check.links_recover"]);
+        Assert.DoesNotContain("mon.set_aside", result.Coverage.Keys);
+    }
+
+    // The link between two OSDs loses 11 % for 70 s. A run passes only if all OSDs are back at its end.
+    [Fact]
+    public void AnOsdThatIsSetAsideForALastingLossOfPacketsReturns()
+    {
+        var loss = new Fault(TimeSpan.FromSeconds(3), FaultKind.BadLink, [0, 1, 1, 1], TimeSpan.FromSeconds(70));
+        SimulationResult result = Run(Scenario.Load("links") with { Plan = new FaultPlan([loss]) }, 1);
+
+        Assert.Equal(1, result.Coverage["mon.set_aside"]);
     }
 
     private static SimulationResult RunOnTiers(string file, ulong seed) =>

@@ -25,6 +25,9 @@ internal sealed class LinkProbe(IEventLoop loop, ITransport transport, EntityKin
     private const int LossyFrom = 8;
     private const int SoundFrom = 2;
 
+    // Probes in a row without a stall, about six seconds of them.
+    private const int RecoveringAfter = 24;
+
     // More than a jumbo frame, and less than TCP sends without waiting for an acknowledgement.
     private static readonly byte[] s_largeProbe = new byte[10_000];
 
@@ -53,6 +56,7 @@ internal sealed class LinkProbe(IEventLoop loop, ITransport transport, EntityKin
 
     public LinkCondition Condition =>
         _stalledSeconds >= BlockedAfter ? LinkCondition.Blocked
+        : _isLossy && UInt128.TrailingZeroCount(_stalls) >= RecoveringAfter ? LinkCondition.Recovering
         : _isLossy ? LinkCondition.Lossy
         : _silentSeconds > SilentAfter ? LinkCondition.Silent
         : LinkCondition.Sound;

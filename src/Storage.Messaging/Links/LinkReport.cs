@@ -9,6 +9,10 @@ public enum LinkCondition
     /// <summary>Nothing speaks against it.</summary>
     Sound,
 
+    /// <summary>It was <see cref="Lossy"/>, and no probe has stalled for some seconds. That keeps an OSD aside, but
+    /// sets none aside.</summary>
+    Recovering,
+
     /// <summary>Large probes stall again and again, as when packets are lost.</summary>
     Lossy,
 
@@ -65,7 +69,7 @@ public sealed record LinkReport(string Gateway, IReadOnlyList<(OsdId Osd, LinkCo
         reader.ExpectEnd();
         return
             (gateway.Length == 0 || GatewayRecord.IsName(gateway))
-            && links.All(link => link.Condition is LinkCondition.Lossy or LinkCondition.Blocked or LinkCondition.Silent)
+            && links.All(link => link.Condition is > LinkCondition.Sound and <= LinkCondition.Silent)
             ? new LinkReport(gateway, links) { IsOfClusterNetwork = isOfClusterNetwork }
             : throw new MalformedDataException("a report of links has a bad name or an unknown condition");
     }

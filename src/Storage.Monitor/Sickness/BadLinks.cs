@@ -139,6 +139,7 @@ internal sealed class BadLinks(MapLeader leader)
         {
             LinkCondition.Silent => "carries nothing",
             LinkCondition.Blocked => "drops large frames",
+            LinkCondition.Recovering => "has lately lost packets",
             _ => "loses packets",
         };
 
@@ -154,6 +155,7 @@ internal sealed class BadLinks(MapLeader leader)
             _ => suspect.Hosts > 1 ? s_lossySettles : s_lossyPairSettles,
         };
         return age >= settles
+            && suspect.Condition > LinkCondition.Recovering
             && (
                 map.Stretch is not { } sites
                 || suspect.Peers.Any(peer => sites.SiteOf(peer) == sites.SiteOf(suspect.Osd))

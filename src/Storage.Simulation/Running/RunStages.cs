@@ -470,7 +470,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         );
         clock.Await(IsAtRest, deadline, "not clean");
 
-        // Probes remember lost packets for half a minute, and until then the monitors may still set an OSD aside.
+        // Probes remember lost packets for half a minute, and at first the monitors may still set an OSD aside.
         if (NamesBadLink())
         {
             cluster.Coverage.Count("check.links_recover");

@@ -206,7 +206,7 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
                 MessageType.LinkReport,
                 new LinkReport(
                     random.Mostly(""),
-                    [.. SomeOsds().Select(osd => (osd, (LinkCondition)random.Mostly(random.Next(1, 4))))]
+                    [.. SomeOsds().Select(osd => (osd, (LinkCondition)random.Mostly(random.Next(1, 5))))]
                 ).Encode()
             )
         );
