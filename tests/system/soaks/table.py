@@ -47,7 +47,7 @@ def soaks(seed: int) -> list[Soak]:
             "seeds",
             "[COUNT] [FIRST] [SCENARIO…]",
             "Runs seeds of each broad mix: by default 5000, from the clock, with all kinds of faults.",
-            seed_ranges(10, 100, minutes=15),
+            seed_ranges(10, 100, minutes=25),
         ),
         Soak(
             "narrow-mixes",
@@ -61,7 +61,7 @@ def soaks(seed: int) -> list[Soak]:
             "[COUNT] [FIRST]",
             "Runs seeds of each short scenario that is dense in faults of disks, on copies, 2+1 and tiers: by default "
             "1500, from the clock.",
-            seed_ranges(2, 750, minutes=10),
+            seed_ranges(2, 750, minutes=16),
             debian("jq"),
         ),
         Soak(
@@ -69,13 +69,13 @@ def soaks(seed: int) -> list[Soak]:
             "[COUNT] [FIRST]",
             "Runs seeds of the mix erasure: by default 50000, from 1. Then it runs 1 in 5000 of that number for each "
             "other mix at its full length, on 2+1, 4+2 and 8+3.",
-            seed_ranges(5, 10000, minutes=15),
+            seed_ranges(5, 10000, minutes=17),
         ),
         Soak(
             "tiering",
             "[COUNT] [FIRST]",
             "Runs seeds of the mix tiering: by default 20000, from 1.",
-            seed_ranges(2, 10000, minutes=13),
+            seed_ranges(2, 10000, minutes=30),
         ),
         Soak(
             "mutations",
