@@ -224,7 +224,7 @@ public sealed class OpenerCalls(VolumeStore store)
     }
 
     // Whether all who read a snapshot have died; throws if one is alive.
-    internal static async ValueTask<bool> HaveAllDiedAsync(
+    internal async ValueTask<bool> HaveAllDiedAsync(
         GatewayWatch gateways,
         VolumeInfo info,
         VolumeSnapshot snapshot,
@@ -235,7 +235,7 @@ public sealed class OpenerCalls(VolumeStore store)
         foreach (VolumeOpener opener in info.Openers.All.Where(opener => opener.Snapshot == snapshot.Id))
         {
             GatewayState state = await gateways.LookAsync(opener.Gateway, opener.Instance, cancellation);
-            if (state == GatewayState.Alive && (opener.ClientCount > 0 || gateways.HasWaitedLong))
+            if (state == GatewayState.Alive && Stays(opener) && await IsStillListedAsync(opener))
             {
                 throw MaintenanceLock.InUse($"snapshot {info.Name with { Snapshot = snapshot.Name }}", opener);
             }
@@ -244,5 +244,13 @@ public sealed class OpenerCalls(VolumeStore store)
         }
 
         return dead;
+
+        bool Stays(VolumeOpener opener) => opener.ClientCount > 0 || gateways.HasWaitedLong;
+
+        // The header is older than the sign of life, and the gateway may have noted its client's end in between.
+        async ValueTask<bool> IsStillListedAsync(VolumeOpener opener) =>
+            (await store.Headers.RereadAsync(info, cancellation)).Openers.All.Any(listed =>
+                listed.Instance == opener.Instance && listed.Snapshot == snapshot.Id && Stays(listed)
+            );
     }
 }

@@ -201,7 +201,7 @@ public sealed class VolumeRemoval(VolumeStore store)
             bool isUnused = true;
             foreach (VolumeSnapshot snapshot in info.Snapshots.Visible)
             {
-                isUnused &= await OpenerCalls.HaveAllDiedAsync(gateways, info, snapshot, cancellation);
+                isUnused &= await store.Openers.HaveAllDiedAsync(gateways, info, snapshot, cancellation);
             }
 
             if (!isUnused)

@@ -122,7 +122,7 @@ public sealed class VolumeSnapshotter(VolumeStore store)
             }
 
             gateways ??= new GatewayWatch(store.Client, info.PoolId, store.Time, store.LockTimes);
-            if (!await OpenerCalls.HaveAllDiedAsync(gateways, info, snapshot, cancellation))
+            if (!await store.Openers.HaveAllDiedAsync(gateways, info, snapshot, cancellation))
             {
                 await Task.Delay(OpenerCalls.s_glance, store.Time, cancellation);
             }

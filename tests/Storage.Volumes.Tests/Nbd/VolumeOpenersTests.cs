@@ -6,6 +6,7 @@ using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Nbd;
 using Storage.Reactor;
+using Storage.Targets.Tests;
 using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Osd;
 using Storage.Volumes;
@@ -138,6 +139,27 @@ public sealed class VolumeOpenersTests
             guest.Count(VolumeOperation.Read, 1, ResultCode.Ok, TimeSpan.Zero);
             await Task.Delay(TimeSpan.FromSeconds(1.5), _cluster.Loop.TimeProvider);
             Assert.InRange((await store.Settings.ListActivityAsync("pool")).Count, 0, 1);
+        });
+
+    [Fact]
+    public void ASnapshotIsRemovedIfItsReaderLeavesBeforeTheGatewaysSignOfLife() =>
+        Run(async store =>
+        {
+            await store.CreateSnapshotAsync(s_snapshot);
+            Gateway gateway = NewGateway("nbd.0");
+            using VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession backup = await gateway.Volumes.OpenAsync("pool/disk@monday", s_guest, default);
+            int looks = 0;
+            IObjectClient slow = new Freezer(store.Time).Wrap(store.Client, async (name, _) =>
+            {
+                if (name.StartsWith("volume_gateway.", StringComparison.Ordinal) && ++looks == 2)
+                {
+                    backup.Dispose();
+                    await Task.Delay(2 * store.LockTimes.Beat, store.Time);
+                }
+            });
+            await new VolumeStore(slow, store.Time, _random, _authority).RemoveSnapshotAsync(s_snapshot);
+            Assert.Empty(await store.ListSnapshotsAsync(s_disk));
         });
 
     [Fact]
