@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.ObjectStore.Disk;
 using Storage.Reactor;
+using Storage.Wire;
 using Xunit;
 
 namespace Storage.ObjectStore.Tests;
@@ -93,6 +94,50 @@ public sealed class JournalDamageTests : IDisposable
     }
 
     [Fact]
+    public void TwoMisdirectedBatchesAtTheTailAreNotTakenForATurnOfTheRing()
+    {
+        Span<byte> misdirected = _kit.Image.AsSpan(BatchOf(3), 4 * Block);
+        misdirected.CopyTo(_kit.Image.AsSpan(BatchOf(0)));
+        misdirected.Clear();
+        AssertMounts("11111", new(0, RottenAt: 2, CutAt: 2));
+    }
+
+    // The database is a copy from earlier in the same start, and the journal has gone round its ring since. Its tail
+    // lies in the middle, at the start, or in the last blocks, which the later turns leave out.
+    [Theory]
+    [InlineData(40, 1)]
+    [InlineData(40, 2)]
+    [InlineData(0, 2)]
+    [InlineData(127, 5)]
+    public void ADatabaseThatTheJournalHasLappedIsRefused(int commitsBefore, int blocksOfLaterCommits)
+    {
+        using var kit = new StoreKit(StoreKit.Small with { DirectWriteBytes = 64 << 10 }, inMemory: true);
+        DiskObjectStore store = kit.Open();
+        Commit(commitsBefore, blocks: 1);
+        kit.Loop.Run(store.CheckpointAsync, TimeSpan.FromMinutes(1));
+        (string database, string copy) = (Path.Combine(kit.Directory, "db"), Path.Combine(kit.Directory, "old"));
+        CrashTests.CopyFolder(database, copy);
+        Commit(1, blocks: 1);
+        Commit(300, blocksOfLaterCommits);
+        store.Abandon();
+        Directory.Delete(database, recursive: true);
+        Directory.Move(copy, database);
+
+        MalformedDataException error = Assert.Throws<MalformedDataException>(() => kit.Open(record: true));
+        Assert.Contains("the journal has much later writes", error.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain(kit.Device!.Log, static operation => operation.Data is not null);
+
+        void Commit(int times, int blocks)
+        {
+            for (int i = 0; i < times; i++)
+            {
+                Write(kit, store, 0, [.. Enumerable.Range(0, blocks).SelectMany(block => Content(block, i))]);
+                kit.Settle();
+            }
+        }
+    }
+
+    [Fact]
     public void AnUnreadableSectorCostsTheBlockInIt()
     {
         _kit.Unreadable.Add(BatchOf(2) + Block);
@@ -137,6 +182,17 @@ public sealed class JournalDamageTests : IDisposable
         return bytes;
     }
 
+    private static void Write(StoreKit kit, DiskObjectStore store, long offset, byte[] content)
+    {
+        var transaction = new Transaction();
+        BufferSegment data = kit.Data(content);
+        transaction.CreateCollection(s_collection);
+        transaction.Write(s_collection, s_object, offset, data);
+        store.Submit(transaction, null, 0);
+        transaction.Clear();
+        data.Buffer!.Release();
+    }
+
     private int DataOf(int block) => _kit.Image.AsSpan().IndexOf(Content(block, 2));
 
     private int BatchOf(int block) => DataOf(block) / Block * Block;
@@ -145,13 +201,7 @@ public sealed class JournalDamageTests : IDisposable
     {
         for (int block = 0; block < Writes; block++)
         {
-            var transaction = new Transaction();
-            BufferSegment data = _kit.Data(Content(block, version));
-            transaction.CreateCollection(s_collection);
-            transaction.Write(s_collection, s_object, block * Block, data);
-            store.Submit(transaction, null, 0);
-            transaction.Clear();
-            data.Buffer!.Release();
+            Write(_kit, store, block * Block, Content(block, version));
             if (!inOneBatch || block == Writes - 1)
             {
                 _kit.Settle();

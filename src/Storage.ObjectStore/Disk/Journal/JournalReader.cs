@@ -130,8 +130,8 @@ internal sealed class JournalReader(
         return false;
     }
 
-    // The numbers prove nothing if they are damaged, or if they belong to a write that the disk has misdirected from a
-    // later place in this turn of the ring.
+    // The numbers prove nothing if they are damaged, or if they belong to writes that the disk has misdirected from a
+    // later place in this turn of the ring. Those may lie side by side.
     private async Task RefuseStaleDatabaseAsync(long position, ulong sequence, ulong epoch)
     {
         if (await ReadBatchAsync(position, sequence, found => found == epoch) is not { } batch)
@@ -140,7 +140,7 @@ internal sealed class JournalReader(
         }
 
         batch.Release();
-        if (epoch > state.Epoch || (_head == state.TailPosition && await IsFollowedAsync(batch)))
+        if (epoch > state.Epoch || (await IsFollowedAsync(batch) && await HasLappedTailAsync(batch)))
         {
             throw new MalformedDataException(
                 $"the database is stale: it was last used at start {state.Epoch} of this store, but the "
@@ -166,6 +166,27 @@ internal sealed class JournalReader(
 
     private ValueTask<bool> IsFollowedAsync(JournalBatch batch) =>
         HasHeaderAsync(batch.Position + batch.PaddedLength, batch.Sequence + 1);
+
+    // Whether the batch lies where the journal puts it behind its predecessor, and that one began before the tail.
+    private async Task<bool> HasLappedTailAsync(JournalBatch batch)
+    {
+        long mostSkipped = batch.Position % super.RingLength == 0 ? batch.PaddedLength - BlockSize : 0;
+        long first = batch.Position - Math.Min(BufferPool.LargestBuffer + mostSkipped, super.RingLength);
+        for (long position = first; position < state.TailPosition; position += BlockSize)
+        {
+            BufferSegment header = await ring.ReadFromAsync(position + super.RingLength); // it may be negative
+            if (JournalFormat.TryReadHeader(header.Span, super.Store, batch.Sequence - 1, out _, out int length))
+            {
+                long skipped = batch.Position - position - ((length + BlockSize - 1) / BlockSize * BlockSize);
+                if (skipped >= 0 && skipped <= mostSkipped)
+                {
+                    return true;
+                }
+            }
+        }
+
+        return false;
+    }
 
     private async Task<bool> IsBegunAsync(long position)
     {
