@@ -289,6 +289,40 @@ public sealed class SnapshotTests
     }
 
     [Fact]
+    public void ATrimFollowsTheCopyOfACloneThatHoldsItUp()
+    {
+        (OsdCluster cluster, SnapshotKit snapshots) = Make(logEntries: 4);
+        ulong[] taken = new ulong[12];
+        for (int i = 0; i < taken.Length; i++)
+        {
+            snapshots.Write("a", new string((char)('a' + i), 40_000));
+            taken[i] = snapshots.Take();
+        }
+
+        snapshots.Write("a", "last");
+        (int primary, int target) = (
+            cluster.Primary(cluster.Group),
+            cluster.Monitor.Map.Locate(cluster.Group).Acting[1].Value
+        );
+        cluster.Crash(target);
+        cluster.RunUntil(() => cluster.StateOf(cluster.Group) == "active+undersized+degraded", "degraded");
+        cluster.Monitor.Edit(new OsdId(target), info => info with { LostAt = cluster.Monitor.Map.Epoch.Next });
+        cluster.ReplaceDisk(target);
+        cluster.Disk(target).Delay = TimeSpan.FromSeconds(0.5);
+        cluster.Start(target);
+        cluster.RunUntil(() => Begun() > 0, "the first clone is under way");
+
+        snapshots.Remove(taken);
+        cluster.RunUntil(() => snapshots.Objects(primary).Count == 1, "trimmed", 120);
+        Assert.InRange(Begun(), 1, 2); // the live object may have begun since
+        cluster.WaitClean();
+        snapshots.AssertAllEqual();
+        Assert.Equal("last", snapshots.Read("a"));
+
+        long Begun() => cluster.Daemon(primary).FindGroup(cluster.Group)!.Begun.Backfills;
+    }
+
+    [Fact]
     public void TrimmingGoesOnAfterThePrimaryDied()
     {
         (OsdCluster cluster, SnapshotKit snapshots) = Make();

@@ -46,8 +46,8 @@ internal sealed class SnapshotTrimming(
         private FetchRounds? _fetches;
         private bool _hasAsked;
 
-        /// <summary>It has no turn until the recovery of its object has ended.</summary>
-        public bool AwaitsRecovery { get; set; }
+        /// <summary>It has no turn until the copying of this, its object or a clone of it, has ended.</summary>
+        public ObjectId? Awaited { get; set; }
 
         protected internal override bool Run()
         {
@@ -62,9 +62,9 @@ internal sealed class SnapshotTrimming(
                 return false;
             }
 
-            AwaitsRecovery = !_hasAsked && trimming.IsAllowed && trimming.TryRecover(id);
+            Awaited = !_hasAsked && trimming.IsAllowed ? trimming.FindCopyToAwait(id) : null;
             _hasAsked = true;
-            if (!AwaitsRecovery)
+            if (Awaited is null)
             {
                 pass.Skip();
                 trimming._steps.Remove(id);
@@ -104,12 +104,16 @@ internal sealed class SnapshotTrimming(
         }
     }
 
-    /// <summary>The recovery of an object may have ended, in whatever way.</summary>
+    /// <summary>The copying of an object or a clone may have ended, in whatever way.</summary>
     public void OnRecovered(ObjectId id)
     {
-        if (_steps.GetValueOrDefault(id) is { AwaitsRecovery: true } step && !recovery.IsCopying(id))
+        if (
+            _steps.Count > 0
+            && _steps.GetValueOrDefault(id.WithSnapshot(ObjectId.NoSnapshot)) is { Awaited: { } awaited } step
+            && !recovery.IsCopying(awaited)
+        )
         {
-            step.AwaitsRecovery = false;
+            step.Awaited = null;
             host.Schedule(state.Work, step, WorkClass.Trim, 0);
         }
     }
@@ -227,8 +231,9 @@ internal sealed class SnapshotTrimming(
         );
     }
 
-    // A trim changes the live object, so every member needs that first. Says whether it is being copied now.
-    private bool TryRecover(ObjectId id)
+    // A trim changes the live object, so every member needs that first. A clone that is being copied is waited for too:
+    // by the next pass a backfill would have begun with the next clone, and so copy all that are to go.
+    private ObjectId? FindCopyToAwait(ObjectId id)
     {
         if (
             state.IsMissedByAnyone(id)
@@ -240,7 +245,7 @@ internal sealed class SnapshotTrimming(
             recovery.CopyFirst(id);
         }
 
-        return recovery.IsCopying(id);
+        return recovery.IsCopying(id) ? id : _dropped.Select(id.WithSnapshot).FirstOrDefault(recovery.IsCopying);
     }
 
     // While other members miss the live object, its clones go one by one, each with an entry of its own. That needs no
