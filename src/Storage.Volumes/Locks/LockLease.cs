@@ -72,8 +72,12 @@ public sealed class LockLease : IDisposable
     /// <summary>For how long the lock has been held without a break; null unless <see cref="IsValid"/>.</summary>
     public TimeSpan? HeldFor => IsValid ? _lock.HeldFor : null;
 
-    /// <summary>How long it took to get the lock; zero unless <see cref="IsValid"/>.</summary>
-    public TimeSpan WaitedFor => IsValid ? _lock.WaitedFor : TimeSpan.Zero;
+    /// <summary>How long it took to get the lock; zero unless <see cref="IsValid"/>. At most
+    /// <see cref="VolumeLockTimes.PathSilence"/>: a longer wait was an outage, and says nothing of the next.</summary>
+    public TimeSpan WaitedFor =>
+        !IsValid ? TimeSpan.Zero
+        : _lock.WaitedFor < Times.PathSilence ? _lock.WaitedFor
+        : Times.PathSilence;
 
     internal bool IsWaiting => _user.IsWaiting;
 

@@ -106,6 +106,24 @@ public sealed class OptimizedPathTests
             Assert.Equal(Enumerable.Repeat(used[0], used.Count), used);
         });
 
+    [Fact]
+    public void The_path_follows_a_lock_that_an_outage_has_held_up_within_seconds() =>
+        _world.Run(async () =>
+        {
+            (TargetSession a, TargetSession b) = await _world.OpenBothAsync();
+            await a.FillAsync(0, 1);
+            await _world.WaitAsync(5);
+            Task outage = _world.WaitAsync(120);
+            _world.Gate = (name, operation) =>
+                operation.IsWrite && name.StartsWith("volume_header.", StringComparison.Ordinal)
+                    ? outage
+                    : Task.CompletedTask;
+            await b.FillAsync(0, 2);
+            Assert.True(outage.IsCompleted);
+            await _world.WaitAsync(7);
+            Assert.Equal((2, 2), (a.OptimizedPortal, b.OptimizedPortal));
+        });
+
     // Each text names a host's gateways. The first host loses its path to A, which is optimized. Hosts spread their
     // requests over all paths that are not optimized, as dm-multipath does, or use only the first, as NVMe does.
     [Theory]
