@@ -143,14 +143,16 @@ public sealed class VolumeCreationTests
             Assert.Equal(9, await _world.ReadAsync("fast/new"));
         });
 
-    [Fact]
-    public void ACommandThatIsOvertakenLeavesNothingThoughATierGoesWhileItClearsUp() =>
+    [Theory]
+    [InlineData("create")]
+    [InlineData("clone")]
+    public void ACommandThatIsOvertakenLeavesNothingThoughATierGoesWhileItClearsUp(string command) =>
         _world.Run(async () =>
         {
             List<string> before = await BeginAsync();
             var client = new OvertakenClient(_world.Cluster.Client, () => MakeAsync(Store, "create"));
             var loser = new VolumeStore(client, _world.Cluster.Loop.TimeProvider, new Random(77));
-            Assert.True(await IsRefusedAsync(MakeAsync(loser, "create")));
+            Assert.True(await IsRefusedAsync(MakeAsync(loser, command)));
             await _world.RemoveAsync("fast/new");
             Assert.Equal(before, await StoredAsync());
         });
@@ -309,6 +311,7 @@ public sealed class VolumeCreationTests
     // removal of its tier: it is sent again if that is allowed, and else ends in doubt.
     private sealed class OvertakenClient(IObjectClient client, Func<Task> overtake) : PassingClient(client)
     {
+        private bool _isOvertaken;
         private bool _isRefused;
 
         public override async ValueTask<OperationResult> ExecuteAsync(
@@ -328,8 +331,9 @@ public sealed class VolumeCreationTests
 
                 (await Inner.ExecuteAsync(pool, objectName, operation, context, cancellation)).Dispose();
             }
-            else if (operation.IsWrite && objectName != VolumeObjects.Directory)
+            else if (operation.IsWrite && objectName != VolumeObjects.Directory && !_isOvertaken)
             {
+                _isOvertaken = true;
                 await overtake();
             }
 

@@ -442,7 +442,8 @@ public sealed class VolumeClones(VolumeStore store)
         long pool,
         string headerObject,
         VolumeClone clone,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        bool isRepeatable = false
     )
     {
         var operation = new ObjectOperation()
@@ -453,7 +454,8 @@ public sealed class VolumeClones(VolumeStore store)
             headerObject,
             operation,
             cancellation,
-            evenIfFull: true
+            evenIfFull: true,
+            isRepeatable: isRepeatable
         );
         ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.NotFound or ResultCode.NoSuchPool,
@@ -463,7 +465,12 @@ public sealed class VolumeClones(VolumeStore store)
     }
 
     // A parent that a clone needs no longer: what was kept for that clone alone goes.
-    internal async ValueTask LeaveAsync(VolumeInfo clone, VolumeParent parent, CancellationToken cancellation)
+    internal async ValueTask LeaveAsync(
+        VolumeInfo clone,
+        VolumeParent parent,
+        CancellationToken cancellation,
+        bool isRepeatable = false
+    )
     {
         bool wasMoved = parent.IsOwnCopy && parent.PoolId != clone.PoolId;
         if (wasMoved)
@@ -483,14 +490,19 @@ public sealed class VolumeClones(VolumeStore store)
                 parent.PoolId,
                 VolumeInfo.HeaderObjectOf(parent.VolumeId),
                 new VolumeClone(parent.SnapshotId, clone.PoolId, clone.Id),
-                cancellation
+                cancellation,
+                isRepeatable
             );
             await CollectAsync(parent.PoolId, parent.VolumeId, cancellation);
         }
     }
 
     // A parent that goes with its last clone leaves its own parents. Damaged headers can lead that in a circle.
-    internal async ValueTask LeaveParentsAsync(VolumeInfo clone, CancellationToken cancellation)
+    internal async ValueTask LeaveParentsAsync(
+        VolumeInfo clone,
+        CancellationToken cancellation,
+        bool isRepeatable = false
+    )
     {
         int underWay = _leaving.GetValueOrDefault(clone.Place);
         if (underWay == MostLeaving)
@@ -508,7 +520,7 @@ public sealed class VolumeClones(VolumeStore store)
                 VolumeParent parent in ((VolumeParent?[])[clone.FormerParent, clone.Parent]).OfType<VolumeParent>()
             )
             {
-                await LeaveAsync(clone, parent, cancellation);
+                await LeaveAsync(clone, parent, cancellation, isRepeatable);
             }
         }
         finally
@@ -556,7 +568,7 @@ public sealed class VolumeClones(VolumeStore store)
         await store.Release.AfterRemovalAsync(info.Place, cancellation);
     }
 
-    // Without clones the volume is one that older builds know as well.
+    // Without clones the volume is one that older builds know as well. The guards make a second run harmless.
     private async ValueTask ForgetClonesAsync(VolumeInfo info, CancellationToken cancellation)
     {
         VolumeInfo after = info with { HasClones = false };
@@ -570,7 +582,8 @@ public sealed class VolumeClones(VolumeStore store)
             info.HeaderObject,
             operation,
             cancellation,
-            evenIfFull: true
+            evenIfFull: true,
+            isRepeatable: true
         );
         ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed or ResultCode.NotFound,

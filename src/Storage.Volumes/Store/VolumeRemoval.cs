@@ -113,7 +113,7 @@ public sealed class VolumeRemoval(VolumeStore store)
     // Removes a volume that has no data.
     internal async ValueTask DropAsync(VolumeInfo info, CancellationToken cancellation, bool isRepeatable = false)
     {
-        await store.Clones.LeaveParentsAsync(info, cancellation);
+        await store.Clones.LeaveParentsAsync(info, cancellation, isRepeatable);
         await store.Maps.RemoveMapAsync(info, cancellation, isRepeatable);
         await FormerPlaces.ForgetAsync(store, info, cancellation);
         ResultCode result = await store.Client.TryRunAsync(
