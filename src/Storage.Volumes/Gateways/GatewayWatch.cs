@@ -47,6 +47,30 @@ internal sealed class GatewayWatch(IObjectClient client, long pool, TimeProvider
             : GatewayState.Unknown;
     }
 
+    /// <summary>Looks at the gateway that has a volume or a snapshot open; to be called again and again.</summary>
+    /// <param name="opener">Its entry in the header.</param>
+    /// <param name="stays">Whether an entry is no longer expected to go by itself.</param>
+    /// <param name="reread">Reads the header's entries again.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns><see cref="GatewayState.Alive"/> only if it also stays; who may still leave is unknown.</returns>
+    public async ValueTask<GatewayState> LookAtOpenerAsync(
+        VolumeOpener opener,
+        Func<VolumeOpener, bool> stays,
+        Func<ValueTask<VolumeOpeners>> reread,
+        CancellationToken cancellation
+    )
+    {
+        GatewayState state = await LookAsync(opener.Gateway, opener.Instance, cancellation);
+
+        // The entry is older than the sign of life, and the gateway may have noted its client's end in between.
+        return state != GatewayState.Alive || (stays(opener) && (await reread()).All.Any(IsStillThere))
+            ? state
+            : GatewayState.Unknown;
+
+        bool IsStillThere(VolumeOpener listed) =>
+            listed.Instance == opener.Instance && listed.Snapshot == opener.Snapshot && stays(listed);
+    }
+
     /// <summary>Whether a gateway has certainly ended: no life under its name shows itself, and its port refuses
     /// connections.</summary>
     /// <param name="gateway">Its name.</param>

@@ -103,9 +103,8 @@ internal sealed class MaintenanceLock
             VolumeOpener? waitsFor = null;
             foreach (VolumeOpener opener in head.Openers.All.Where(opener => opener.Snapshot == 0))
             {
-                GatewayState state = await gateways.LookAsync(opener.Gateway, opener.Instance, cancellation);
-                bool stays = opener.ClientCount > 0 ? time.GetElapsedTime(began) >= s_leaving : gateways.HasWaitedLong;
-                if (state == GatewayState.Alive && stays)
+                GatewayState state = await gateways.LookAtOpenerAsync(opener, Stays, RereadAsync, cancellation);
+                if (state == GatewayState.Alive)
                 {
                     throw InUse(
                         $"volume {volume.Name}",
@@ -173,6 +172,11 @@ internal sealed class MaintenanceLock
                 return taken;
             }
         }
+
+        bool Stays(VolumeOpener opener) =>
+            opener.ClientCount > 0 ? time.GetElapsedTime(began) >= s_leaving : gateways.HasWaitedLong;
+
+        async ValueTask<VolumeOpeners> RereadAsync() => (await steps.ReadAsync(cancellation)).Openers;
     }
 
     /// <summary>The refusal to change what somebody has open.</summary>

@@ -234,8 +234,8 @@ public sealed class OpenerCalls(VolumeStore store)
         bool dead = true;
         foreach (VolumeOpener opener in info.Openers.All.Where(opener => opener.Snapshot == snapshot.Id))
         {
-            GatewayState state = await gateways.LookAsync(opener.Gateway, opener.Instance, cancellation);
-            if (state == GatewayState.Alive && Stays(opener) && await IsStillListedAsync(opener))
+            GatewayState state = await gateways.LookAtOpenerAsync(opener, Stays, RereadAsync, cancellation);
+            if (state == GatewayState.Alive)
             {
                 throw MaintenanceLock.InUse($"snapshot {info.Name with { Snapshot = snapshot.Name }}", opener);
             }
@@ -247,10 +247,6 @@ public sealed class OpenerCalls(VolumeStore store)
 
         bool Stays(VolumeOpener opener) => opener.ClientCount > 0 || gateways.HasWaitedLong;
 
-        // The header is older than the sign of life, and the gateway may have noted its client's end in between.
-        async ValueTask<bool> IsStillListedAsync(VolumeOpener opener) =>
-            (await store.Headers.RereadAsync(info, cancellation)).Openers.All.Any(listed =>
-                listed.Instance == opener.Instance && listed.Snapshot == snapshot.Id && Stays(listed)
-            );
+        async ValueTask<VolumeOpeners> RereadAsync() => (await store.Headers.RereadAsync(info, cancellation)).Openers;
     }
 }

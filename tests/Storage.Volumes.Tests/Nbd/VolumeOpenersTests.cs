@@ -149,17 +149,20 @@ public sealed class VolumeOpenersTests
             Gateway gateway = NewGateway("nbd.0");
             using VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             VolumeSession backup = await gateway.Volumes.OpenAsync("pool/disk@monday", s_guest, default);
-            int looks = 0;
-            IObjectClient slow = new Freezer(store.Time).Wrap(store.Client, async (name, _) =>
-            {
-                if (name.StartsWith("volume_gateway.", StringComparison.Ordinal) && ++looks == 2)
-                {
-                    backup.Dispose();
-                    await Task.Delay(2 * store.LockTimes.Beat, store.Time);
-                }
-            });
-            await new VolumeStore(slow, store.Time, _random, _authority).RemoveSnapshotAsync(s_snapshot);
+            await LosingBeforeSecondLook(store, backup).RemoveSnapshotAsync(s_snapshot);
             Assert.Empty(await store.ListSnapshotsAsync(s_disk));
+        });
+
+    [Fact]
+    public void AVolumeIsRemovedIfItsGuestLeavesBeforeTheGatewaysSignOfLife() =>
+        Run(async store =>
+        {
+            await store.CreateAsync(s_disk with { Name = "other" }, ObjectBytes);
+            Gateway gateway = NewGateway("nbd.0");
+            using VolumeSession other = await gateway.Volumes.OpenAsync("pool/other", s_guest, default);
+            VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            await LosingBeforeSecondLook(store, guest).RemoveAsync(s_disk);
+            Assert.Equal("other", Assert.Single(await store.ListAsync("pool")).Name);
         });
 
     [Fact]
@@ -563,6 +566,21 @@ public sealed class VolumeOpenersTests
 
     private VolumeStore NewStore() =>
         new(_cluster.NewClient(++_clients), _cluster.Loop.TimeProvider, _random, _authority);
+
+    // A store whose command has read the header already when the session ends, and then finds the gateway alive.
+    private VolumeStore LosingBeforeSecondLook(VolumeStore store, VolumeSession leaving)
+    {
+        int looks = 0;
+        IObjectClient slow = new Freezer(store.Time).Wrap(store.Client, async (name, _) =>
+        {
+            if (name.StartsWith("volume_gateway.", StringComparison.Ordinal) && ++looks == 2)
+            {
+                leaving.Dispose();
+                await Task.Delay(2 * store.LockTimes.Beat, store.Time);
+            }
+        });
+        return new VolumeStore(slow, store.Time, _random, _authority);
+    }
 
     private Gateway NewGateway(string name)
     {
