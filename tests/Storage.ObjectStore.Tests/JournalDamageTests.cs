@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.ObjectStore.Disk;
 using Storage.Reactor;
+using Storage.Tests.Kit.Tools;
 using Storage.Wire;
 using Xunit;
 
@@ -103,11 +104,12 @@ public sealed class JournalDamageTests : IDisposable
     }
 
     // The database is a copy from earlier in the same start, and the journal has gone round its ring since. Its tail
-    // lies in the middle, at the start, or in the last blocks, which the later turns leave out.
+    // lies in the middle, at the start, in a turn's last batch, or in the last blocks, which the later turns leave out.
     [Theory]
-    [InlineData(40, 1)]
-    [InlineData(40, 2)]
-    [InlineData(0, 2)]
+    [Sweep]
+    [InlineData(40, 4)]
+    [InlineData(0, 6)]
+    [InlineData(122, 5)]
     [InlineData(127, 5)]
     public void ADatabaseThatTheJournalHasLappedIsRefused(int commitsBefore, int blocksOfLaterCommits)
     {
@@ -118,14 +120,27 @@ public sealed class JournalDamageTests : IDisposable
         (string database, string copy) = (Path.Combine(kit.Directory, "db"), Path.Combine(kit.Directory, "old"));
         CrashTests.CopyFolder(database, copy);
         Commit(1, blocks: 1);
-        Commit(300, blocksOfLaterCommits);
+
+        // The ring after each commit, from the second one behind the tail until the tail is lapped again.
+        int lap = (int)(kit.Options.JournalBytes / Block / (blocksOfLaterCommits + 1));
+        Commit(lap + 1, blocksOfLaterCommits);
+        var rings = new List<byte[]>();
+        for (int stride = Effort.Stride(16); rings.Count * stride < lap + 4; )
+        {
+            Commit(rings.Count == 0 ? 1 : stride, blocksOfLaterCommits);
+            rings.Add(kit.Image[..(int)(Superblock.HeadBytes + kit.Options.JournalBytes)]);
+        }
+
         store.Abandon();
         Directory.Delete(database, recursive: true);
         Directory.Move(copy, database);
-
-        MalformedDataException error = Assert.Throws<MalformedDataException>(() => kit.Open(record: true));
-        Assert.Contains("the journal has much later writes", error.Message, StringComparison.Ordinal);
-        Assert.DoesNotContain(kit.Device!.Log, static operation => operation.Data is not null);
+        foreach (byte[] ring in rings)
+        {
+            ring.CopyTo(kit.Image, 0);
+            MalformedDataException error = Assert.Throws<MalformedDataException>(() => kit.Open(record: true));
+            Assert.Contains("the journal has much later writes", error.Message, StringComparison.Ordinal);
+            Assert.DoesNotContain(kit.Device!.Log, static operation => operation.Data is not null);
+        }
 
         void Commit(int times, int blocks)
         {

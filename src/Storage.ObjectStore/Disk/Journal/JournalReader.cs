@@ -17,6 +17,10 @@ internal sealed class JournalReader(
 {
     private const int BlockSize = StoreLimits.BlockSize;
     private const long SearchedBytes = BufferPool.LargestBuffer + RingWindow.Bytes;
+
+    // More batches from later places than this, with none of this turn between them, are a later turn of the ring.
+    private const int MostMisdirected = 3;
+
     private long _head = state.TailPosition;
     private ulong _nextSequence = state.TailSequence;
     private ulong _nextTransaction = state.LastTransaction + 1;
@@ -100,6 +104,7 @@ internal sealed class JournalReader(
     private async Task<bool> TrySkipGapAsync()
     {
         long end = Math.Min(_head + SearchedBytes, state.TailPosition + super.RingLength);
+        int misplaced = 0;
         for (long position = _head; position < end; position += BlockSize)
         {
             BufferSegment rest = await ring.ReadFromAsync(position);
@@ -124,32 +129,32 @@ internal sealed class JournalReader(
                 return true;
             }
 
-            await RefuseStaleDatabaseAsync(position, sequence, epoch);
+            // The numbers prove nothing if they are damaged, or if they belong to a write that the disk has misdirected
+            // from a later place in this turn of the ring.
+            if (await ReadBatchAsync(position, sequence, found => found == epoch) is { } batch)
+            {
+                batch.Release();
+                if (
+                    epoch > state.Epoch
+                    || ++misplaced > MostMisdirected
+                    || (await IsFollowedAsync(batch) && await HasLappedTailAsync(batch))
+                )
+                {
+                    throw StaleDatabase(epoch);
+                }
+            }
         }
 
         return false;
     }
 
-    // The numbers prove nothing if they are damaged, or if they belong to writes that the disk has misdirected from a
-    // later place in this turn of the ring. Those may lie side by side.
-    private async Task RefuseStaleDatabaseAsync(long position, ulong sequence, ulong epoch)
-    {
-        if (await ReadBatchAsync(position, sequence, found => found == epoch) is not { } batch)
-        {
-            return;
-        }
-
-        batch.Release();
-        if (epoch > state.Epoch || (await IsFollowedAsync(batch) && await HasLappedTailAsync(batch)))
-        {
-            throw new MalformedDataException(
-                $"the database is stale: it was last used at start {state.Epoch} of this store, but the "
-                    + $"journal has {(epoch > state.Epoch ? $"writes of start {epoch}" : "much later writes")}. The "
-                    + "store is left as it is. Put the current database back, or make the OSD anew and let it be "
-                    + "filled from the other copies."
-            );
-        }
-    }
+    private MalformedDataException StaleDatabase(ulong found) =>
+        new(
+            $"the database is stale: it was last used at start {state.Epoch} of this store, but the journal has "
+                + $"{(found > state.Epoch ? $"writes of start {found}" : "much later writes")}. The store is left as "
+                + "it is. Put the current database back, or make the OSD anew and let it be filled from the other "
+                + "copies."
+        );
 
     // Even a single wrong bit counts: an unwritten unit may hold an earlier version of the very same block.
     private async Task<bool> HasTornSideWritesAsync(JournalBatch last) =>
@@ -164,8 +169,9 @@ internal sealed class JournalReader(
             && epoch == state.Epoch;
     }
 
-    private ValueTask<bool> IsFollowedAsync(JournalBatch batch) =>
-        HasHeaderAsync(batch.Position + batch.PaddedLength, batch.Sequence + 1);
+    private async ValueTask<bool> IsFollowedAsync(JournalBatch batch) =>
+        await HasHeaderAsync(batch.Position + batch.PaddedLength, batch.Sequence + 1)
+        || await HasHeaderAsync(0, batch.Sequence + 1);
 
     // Whether the batch lies where the journal puts it behind its predecessor, and that one began before the tail.
     private async Task<bool> HasLappedTailAsync(JournalBatch batch)
