@@ -20,11 +20,8 @@ internal static unsafe partial class Libc
     public const int SoReuseAddr = 2;
     public const int SoPeerCredentials = 17;
     public const int SoSndBuf = 7;
-    public const int SoRcvBuf = 8;
     public const int SoKeepAlive = 9;
     public const int IpProtoTcp = 6;
-    public const int IpProtoIpv6 = 41;
-    public const int Ipv6Only = 26;
     public const int TcpNoDelay = 1;
     public const int TcpKeepIdle = 4;
     public const int TcpKeepInterval = 5;

@@ -288,12 +288,6 @@ public sealed class LuksHeader
     internal LuksChange AddSlot(ReadOnlySpan<byte> key, ReadOnlySpan<byte> passphrase, LuksKeyCost? cost = null) =>
         ChangeSlots(LuksSealedKey.Seal(key, passphrase, cost), []);
 
-    /// <summary>Removes a slot: its passphrase opens the container no longer.</summary>
-    /// <param name="slot">Its number.</param>
-    /// <returns>The new header, and what to write; old copies of the container keep the slot.</returns>
-    /// <exception cref="LuksException">There is no such slot, or it is the last one that opens the data.</exception>
-    internal LuksChange RemoveSlot(int slot) => ChangeSlots(null, [slot]);
-
     /// <summary>Adds a slot and removes others in one step. Takes no time to speak of.</summary>
     /// <param name="added">The new slot's content; null to add none.</param>
     /// <param name="removed">Numbers of the slots that go.</param>

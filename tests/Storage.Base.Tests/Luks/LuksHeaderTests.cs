@@ -37,11 +37,11 @@ public sealed class LuksHeaderTests : IDisposable
         Assert.Equal(0, header.FindSlot("one"u8, area));
         Assert.Null(header.TryUnlock("three"u8, area));
 
-        header = Apply(header.RemoveSlot(0), area);
+        header = Apply(header.ChangeSlots(null, [0]), area);
         Assert.Null(header.TryUnlock("one"u8, area));
         Assert.Equal(s_key, header.TryUnlock("two"u8, area));
-        Assert.Throws<LuksException>(() => header.RemoveSlot(0));
-        Assert.Throws<LuksException>(() => header.RemoveSlot(1)); // the last one
+        Assert.Throws<LuksException>(() => header.ChangeSlots(null, [0]));
+        Assert.Throws<LuksException>(() => header.ChangeSlots(null, [1])); // the last one
         Assert.Equal([0, 1], Apply(header.AddSlot(s_key, "three"u8), area).Slots);
     }
 
@@ -107,7 +107,7 @@ public sealed class LuksHeaderTests : IDisposable
 
         // What is changed here cryptsetup still understands.
         File.WriteAllBytes(image, area);
-        header = Apply(header.RemoveSlot(0), area);
+        header = Apply(header.ChangeSlots(null, [0]), area);
         Apply(header.AddSlot(s_key, "three"u8), area);
         File.WriteAllBytes(image, area);
         Call("open", "--test-passphrase", "--key-file", WriteFile("three", "three"u8.ToArray()), image);
@@ -136,9 +136,9 @@ public sealed class LuksHeaderTests : IDisposable
         LuksHeader header = LuksHeader.Read(area);
         Assert.Equal([0, 1], header.Slots);
         Assert.Null(header.TryUnlock("other"u8, area));
-        Assert.Throws<LuksException>(() => header.RemoveSlot(0));
+        Assert.Throws<LuksException>(() => header.ChangeSlots(null, [0]));
 
-        Apply(header.RemoveSlot(1), area);
+        Apply(header.ChangeSlots(null, [1]), area);
         File.WriteAllBytes(image, area);
         Call("open", "--test-passphrase", "--key-file", Path.Combine(_folder, "one"), image);
     }
