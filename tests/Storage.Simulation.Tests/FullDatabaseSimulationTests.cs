@@ -9,6 +9,7 @@ public sealed class FullDatabaseSimulationTests
 {
     // With this as its only fault, a run fails if a client is refused for want of space.
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(1, 300)]
     [InlineData(2, 0)]
     public void OsdStepsAsideAndComesBackAndNoWriteIsRefused(ulong seed, int mebibytes)

@@ -66,6 +66,7 @@ public sealed class ScenarioFileSimulationTests
 
     // In this seed splits make so many PGs that their scheduled scrubs take nearly all places.
     [Fact]
+    [Trait("Length", "long")]
     public void MovedDataIsComparedAlthoughItsScrubIsRefusedOften() =>
         Assert.InRange(RunOnTiers("forgetful-disks", 11000340).Coverage["osd.scrub_refused"], 20, 500);
 
@@ -104,6 +105,7 @@ public sealed class ScenarioFileSimulationTests
 
     // In this seed a link has lost packets, and the monitors' verdict is due 12 s after the network has healed.
     [Fact]
+    [Trait("Length", "long")]
     public void NoOsdIsSetAsideForAPastLossOfPackets()
     {
         SimulationResult result = Run("sim-bad-cables", 926861959);

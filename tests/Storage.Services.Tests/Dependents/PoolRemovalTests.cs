@@ -33,6 +33,7 @@ public sealed class PoolRemovalTests : IDisposable
 
     // Either pool can tell of the tie, so one of them may be down.
     [Theory]
+    [Trait("Length", "long")]
     [InlineData("")]
     [InlineData("slow")]
     [InlineData("pool")]
