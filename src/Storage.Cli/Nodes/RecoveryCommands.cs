@@ -118,7 +118,7 @@ internal static class RecoveryCommands
             .AddTo(
                 new Verb(
                     "rebuild",
-                    "Makes a monitor here for a cluster that has lost all its own.",
+                    "Makes a monitor here for a cluster that has lost half of its monitors or more.",
                     "storage mon rebuild --from-osds --recovery-file storage-recovery-1a2b3c4d.pem"
                 )
                 {
