@@ -148,6 +148,9 @@ public sealed class DiskObjectStore
     /// <inheritdoc/>
     public event Action<Exception>? Failed;
 
+    /// <summary>Identity of this store, as written by mkfs.</summary>
+    public Guid StoreId => _parts.Super.Store;
+
     /// <summary>True if the journal has a device of its own.</summary>
     public bool HasSeparateJournal => _parts.Super.JournalId is not null;
 
