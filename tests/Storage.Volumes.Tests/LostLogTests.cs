@@ -78,6 +78,17 @@ public sealed class LostLogTests
         AssertRemovable();
     }
 
+    [Fact]
+    public void AVolumeWithoutItsHeaderIsRemovedWhileOtherPgsAwaitTheirInventory()
+    {
+        Begin(1);
+        Lose(MembersOf(_info.HeaderObject));
+        PgId ofHeader = _cluster.GroupOf(_info.HeaderObject);
+        Assert.True(PrimaryOf(ofHeader).TryEndInventory(ofHeader));
+        Assert.Contains(_lost, group => group != ofHeader);
+        AssertRemovable();
+    }
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]

@@ -139,11 +139,13 @@ public sealed class VolumeRemoval(VolumeStore store)
             return;
         }
 
+        // A PG that has lost its log refuses a plain listing of data, whose reader would take lost objects for holes.
         await foreach (
             StoredStretch stretch in store.Client.EnumerateStoredAsync(
                 pool,
                 VolumeInfo.DataPrefixOf(id),
-                cancellation: cancellation
+                measure: true,
+                cancellation
             )
         )
         {
