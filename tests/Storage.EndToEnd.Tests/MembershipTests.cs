@@ -174,24 +174,35 @@ public sealed class MembershipTests(ClusterFixture cluster)
         Assert.Contains("was removed from the cluster", run.Error, StringComparison.Ordinal);
     }
 
-    /// <summary>What <c>mon status</c> says right after a step; returns the leader.</summary>
+    private static string[] Sorted(IEnumerable<JsonElement> names) =>
+        [.. names.Select(name => name.GetString()!).Order(StringComparer.Ordinal)];
+
+    // The members are right as soon as a step has ended. But a follower answers only after its disk has synced, so on
+    // a busy machine the leader may rightly miss one for a moment. MonitorClusterTests checks that on virtual time.
+    private static async Task<JsonElement> StatusWithAllAsync(OwnCluster own, string[] wanted)
+    {
+        JsonElement status = default;
+        await own.WaitAsync($"a quorum of {string.Join(", ", wanted)}", async () =>
+        {
+            using JsonDocument reply = await own.JsonAsync("mon", "status");
+            status = reply.RootElement.Clone();
+            JsonElement[] monitors = [.. status.GetProperty("monitors").EnumerateArray()];
+            Assert.Equal(wanted, Sorted(monitors.Select(monitor => monitor.GetProperty("name"))));
+            Assert.DoesNotContain(monitors, monitor => monitor.GetProperty("state").GetString() == "learner");
+            return wanted.SequenceEqual(Sorted(status.GetProperty("quorum").EnumerateArray()));
+        });
+        return status;
+    }
+
+    /// <summary>What <c>mon status</c> says after a step; returns the leader.</summary>
     private async Task<string> QuorumAsync(OwnCluster own, string names)
     {
-        using JsonDocument reply = await own.JsonAsync("mon", "status");
-        JsonElement status = reply.RootElement;
         string[] wanted = [.. names.Select(name => $"{name}")];
+        JsonElement status = await StatusWithAllAsync(own, wanted);
         string leader = status.GetProperty("leader").GetString()!;
         (ulong Term, uint Epoch) now = (
             status.GetProperty("term").GetUInt64(),
             status.GetProperty("epoch").GetUInt32()
-        );
-        Assert.Equal(
-            wanted,
-            status
-                .GetProperty("quorum")
-                .EnumerateArray()
-                .Select(name => name.GetString()!)
-                .Order(StringComparer.Ordinal)
         );
         Assert.Contains(leader, wanted);
         Assert.True(
@@ -199,12 +210,7 @@ public sealed class MembershipTests(ClusterFixture cluster)
             $"term and epoch go from {_last} to {now}"
         );
         _last = now;
-        JsonElement[] monitors = [.. status.GetProperty("monitors").EnumerateArray()];
-        Assert.Equal(
-            wanted,
-            monitors.Select(monitor => monitor.GetProperty("name").GetString()!).Order(StringComparer.Ordinal)
-        );
-        Assert.All(monitors, monitor =>
+        Assert.All(status.GetProperty("monitors").EnumerateArray(), monitor =>
         {
             Assert.Equal(
                 monitor.GetProperty("name").GetString() == leader ? "leader" : "follower",
