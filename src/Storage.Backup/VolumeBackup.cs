@@ -68,6 +68,9 @@ public sealed record VolumeBackup
     /// <summary>Where the data of an encrypted volume begins; 0 for others.</summary>
     public long DataOffset { get; init; }
 
+    /// <summary>True if the volume is a share; null for others.</summary>
+    public bool? IsShare { get; init; }
+
     /// <summary>The snapshot that was read, by the name and the number that it had.</summary>
     public required string Snapshot { get; init; }
 

@@ -167,6 +167,9 @@ public static class FormatLevel
     /// <summary>Guests may use vhost-user sockets, at which older gateways would not listen.</summary>
     public const byte Vhost = SickDisks;
 
+    /// <summary>Volumes may be shares, which older releases refuse and older gateways would not serve.</summary>
+    public const byte Shares = SickDisks;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = SickDisks;
 }

@@ -16,4 +16,21 @@ public sealed record GatewayPortals(string Iscsi = "", string Nvme = "", string 
 
     /// <summary>Some volumes whose locks keep going round between it and other gateways; empty for none.</summary>
     public string Contended { get; init; } = "";
+
+    /// <summary>The shares in which it has met damage, as <c>NAME: REASON; …</c>; empty for none. Monitors keep the
+    /// first <see cref="GatewayRecord.LongestText"/> characters.</summary>
+    public string DamagedShares { get; init; } = "";
+
+    /// <summary>The shares that it cannot serve for another reason, in the same form.</summary>
+    public string UnservedShares { get; init; } = "";
+
+    /// <summary>The texts that follow <see cref="OpenerName"/> in reports and records. Empty ones at the end are left
+    /// out.</summary>
+    public IEnumerable<string> LaterTexts()
+    {
+        string[] texts = [Contended, DamagedShares, UnservedShares];
+        return texts
+            .Take(Array.FindLastIndex(texts, text => text.Length > 0) + 1)
+            .Select(text => text[..Math.Min(text.Length, GatewayRecord.LongestText)]);
+    }
 }

@@ -20,7 +20,7 @@ public enum GatewayState
 /// keep without reading them:
 /// <code>
 /// gateway/NAME = STATE SINCE INSTANCE OWNER HOST ADDRESS BUILD
-///                [PORTAL-ID ISCSI NVME NVME-DISCOVERY PROBLEM OPENER [CONTENDED]]
+///                [PORTAL-ID ISCSI NVME NVME-DISCOVERY PROBLEM OPENER [CONTENDED [DAMAGED-SHARES [UNSERVED-SHARES]]]]
 /// </code>
 /// The fields are percent-encoded and separated by one space. A reader ignores further fields.
 /// </summary>
@@ -142,7 +142,7 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
                         ' ',
                         ((string[])[iscsi, nvme, discovery, problem, Portals.OpenerName]).Select(Uri.EscapeDataString)
                     )
-                    + (Portals.Contended.Length > 0 ? $" {Uri.EscapeDataString(Portals.Contended)}" : "")
+                    + string.Concat(Portals.LaterTexts().Select(text => $" {Uri.EscapeDataString(text)}"))
                 : ""
         );
 
@@ -156,6 +156,8 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
                 {
                     OpenerName = opener,
                     Contended = later.FirstOrDefault(""),
+                    DamagedShares = later.ElementAtOrDefault(1) ?? "",
+                    UnservedShares = later.ElementAtOrDefault(2) ?? "",
                 },
             }
             : this;

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Buffers.Binary;
 using System.Globalization;
 
 namespace Storage.Cluster;
@@ -57,6 +58,19 @@ public static class VolumeObjects
         return id.Length == IdLength
             && !id.ContainsAnyExcept(s_asciiDigits)
             && ulong.TryParse(id, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out volume);
+    }
+
+    /// <summary>The pool and id with which a volume was created, as its UUID tells them; null if the UUID is of another
+    /// kind. <c>VolumeUuid</c> shows the layout.</summary>
+    public static (long Pool, ulong Id)? OriginOf(Guid uuid)
+    {
+        ReadOnlySpan<byte> bytes = uuid.ToByteArray(bigEndian: true);
+        ulong id =
+            (BinaryPrimitives.ReadUInt64BigEndian(bytes) & ~0xFFFFUL)
+            | BinaryPrimitives.ReadUInt16BigEndian(bytes[10..]);
+        return uuid.Version == 8 && uuid.Variant >> 2 == 0b10
+            ? (BinaryPrimitives.ReadUInt32BigEndian(bytes[12..]), id)
+            : null;
     }
 
     /// <summary>Finds the volume of a header; false for any other object.</summary>

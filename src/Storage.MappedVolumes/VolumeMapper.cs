@@ -87,6 +87,15 @@ public sealed class VolumeMapper
 
         string folder = Path.GetFullPath(request.ClusterFolder);
         VolumeInfo info = await FindAsync(folder, request.Volume, cancellation);
+        if (info is { IsShare: true, Snapshot: null })
+        {
+            throw new MapException(
+                MapProblem.Invalid,
+                $"volume {info.Name} is a share, so it cannot be mapped as a disk: mount it by NFS, as 'storage share "
+                    + $"info {info.Name}' shows."
+            );
+        }
+
         var wanted = new MapRecord
         {
             ClusterFolder = folder,

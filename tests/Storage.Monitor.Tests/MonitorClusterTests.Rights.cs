@@ -28,7 +28,7 @@ public sealed partial class MonitorClusterTests
         "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
         + "TokenCreate TokenRemove AuthPassword LogNote AuthorityBegin AuthoritySwitch AuthorityFinish "
         + "AuthorityCancel AuditList NotifyAdd NotifyRemove NotifyTest DiskKeyCreate DiskKeyGet DiskKeyConfirm "
-        + "NodeDrain NodesReaddress "
+        + "NodeDrain NodesReaddress ShareSet "
         + "LoginProviderAdd LoginProviderRemove LoginProviderTest LoginMap LoginUnmap LoginAdmit";
 
     // A method that is added to admin.proto fails this until it stands in one of the lists.

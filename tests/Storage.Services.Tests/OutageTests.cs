@@ -208,7 +208,7 @@ public sealed class OutageTests
             + "BlocklistRemove OsdClearErrors OsdIdentify HealthMute HealthUnmute MonAdd AuthCreate AuthRenew "
             + "AuthRotate AuthPassword AuthorityBegin AuthorityCancel AuthorityConfirm TokenCreate TokenRemove "
             + "DaemonCertify NodeJoin NamespaceRetire AuditReport NotifyAdd NotifyRemove DiskKeyCreate DiskKeyConfirm "
-            + "ShutdownBegin";
+            + "ShutdownBegin ShareSet";
         const string AreAboutWhatHasStopped = "OsdLost PgMarkUnfoundLost GatewayRemove PoolTrashPurge NodesReaddress";
         const string RefuseToCutOff =
             "MonRemove FinishUpgrade NetworkSet AuthoritySwitch AuthorityFinish MaintenanceEnter NodeDrain";

@@ -35,6 +35,26 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode ShareDamaged { get; } =
+        s_gateways.Error(
+            "SHARE_DAMAGED",
+            "A gateway has found damage in the file system of a share.",
+            """
+            `storage share check NAME` tells what is damaged. Roll the share back to a snapshot, restore a backup, or
+            copy what is sound into a new share with `storage share salvage NAME NEW`.
+            """
+        );
+
+    public static HealthCode ShareUnserved { get; } =
+        s_gateways.Warning(
+            "SHARE_UNSERVED",
+            "A block gateway cannot serve a share, for example because its port is taken or its passphrase is missing.",
+            """
+            The details name the cause. `ss -ltnp` names the program that has a port; end it, and the gateway takes the
+            port by itself. Every block gateway needs the passphrase of an encrypted share.
+            """
+        );
+
     public static HealthCode JobFailed { get; } =
         s_gateways.Warning(
             "JOB_FAILED",

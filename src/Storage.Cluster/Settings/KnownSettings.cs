@@ -383,6 +383,33 @@ public static class KnownSettings
             "The monitors keep only the newest entries themselves."
         );
 
+    public static Setting<int> ShareFirstPort { get; } =
+        Declare(
+            "share_first_port",
+            Count(ShareRecord.LowestPort, ushort.MaxValue, ""),
+            "20490",
+            "a new share gets the lowest free port from this one on",
+            "Linux gives outgoing connections ports from 32768 on, and a gateway could not listen at those."
+        );
+
+    public static Setting<int> ShareLastPort { get; } =
+        Declare(
+            "share_last_port",
+            Count(ShareRecord.LowestPort, ushort.MaxValue, ""),
+            "21489",
+            "the highest port that a new share gets by itself",
+            "A firewall needs to know the range, and a cluster has at most 1000 shares."
+        );
+
+    public static Setting<TimeSpan> ShareLease { get; } =
+        Declare(
+            "share_lease",
+            Seconds(5, 300),
+            "30",
+            "a silent NFS 4 client keeps its locks for so long; after a failover it has 1.5 times that to reclaim them",
+            "A client survives a short break of the network, and the locks of a dead one are soon free."
+        );
+
     public static Setting<double> MaxMisplacedRatio { get; } =
         Declare(
             "target_max_misplaced_ratio",

@@ -4,8 +4,8 @@ using Storage.Wire;
 namespace Storage.Messaging;
 
 /// <summary>Gateway → monitor: a sign of life, or the announcement that the gateway stops. Body: version u8, name,
-/// host, address, build, level u8, stopping (bool), and from a gateway with portals their five texts, and a sixth
-/// if volumes are contended. A reader ignores what follows.</summary>
+/// host, address, build, level u8, stopping (bool), and from a gateway with portals their five texts, and
+/// <see cref="GatewayPortals.LaterTexts"/>. A reader ignores what follows.</summary>
 /// <param name="Name">See <see cref="GatewayRecord.Name"/>.</param>
 /// <param name="Host">The name of its machine.</param>
 /// <param name="Address">HOST:PORT where it listens.</param>
@@ -14,7 +14,7 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
 {
     private const byte FormatVersion = 1;
 
-    // Ten texts, and room for later fields.
+    // Twelve texts, and room for later fields.
     private const int LongestBody = 4096;
 
     /// <summary>The newest formats that its build reads.</summary>
@@ -44,9 +44,9 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
             writer.WriteString(Portals.NvmeDiscovery);
             writer.WriteString(Portals.Problem);
             writer.WriteString(Portals.OpenerName);
-            if (Portals.Contended.Length > 0)
+            foreach (string text in Portals.LaterTexts())
             {
-                writer.WriteString(Portals.Contended);
+                writer.WriteString(text);
             }
         }
     }
@@ -86,6 +86,8 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
                     {
                         OpenerName = Printable(reader.ReadString()),
                         Contended = reader.Remaining == 0 ? "" : Printable(reader.ReadString()),
+                        DamagedShares = reader.Remaining == 0 ? "" : Printable(reader.ReadString()),
+                        UnservedShares = reader.Remaining == 0 ? "" : Printable(reader.ReadString()),
                     },
         };
         return GatewayRecord.IsName(report.Name)

@@ -28,7 +28,12 @@ public enum MirrorRole
 }
 
 /// <summary>A volume as a moment shows it.</summary>
-public sealed record MomentPart(string Volume, long Size, int ObjectOrder, long DataOffset);
+public sealed record MomentPart(string Volume, long Size, int ObjectOrder, long DataOffset)
+{
+    /// <summary>The volume is a share.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsShare { get; init; }
+}
 
 /// <summary>One instant of a mirror's volumes. Snapshots of its name hold the same bytes at both sites.</summary>
 /// <param name="Name">Never used again.</param>

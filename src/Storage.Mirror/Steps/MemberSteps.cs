@@ -52,6 +52,11 @@ internal static class MemberSteps
                 );
             }
 
+            if (part.IsShare && !there.IsShare)
+            {
+                await turn.Volumes.Mirrors.MarkCopyAsShareAsync(there, turn.Cancellation);
+            }
+
             return;
         }
 
@@ -69,6 +74,7 @@ internal static class MemberSteps
             wanted with
             {
                 DataOffset = part.DataOffset,
+                ShareGeneration = part.IsShare ? 1UL : 0,
                 Mirror = mark,
             },
             turn.Cancellation

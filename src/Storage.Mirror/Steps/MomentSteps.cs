@@ -39,7 +39,12 @@ internal static class MomentSteps
         foreach (VolumeInfo member in members)
         {
             Volume volume = await turn.Volumes.OpenAsync(member.Name with { Snapshot = name }, null, turn.Cancellation);
-            parts.Add(new MomentPart(member.Name.ToString(), volume.Size, member.ObjectOrder, member.DataOffset));
+            parts.Add(
+                new MomentPart(member.Name.ToString(), volume.Size, member.ObjectOrder, member.DataOffset)
+                {
+                    IsShare = member.IsShare,
+                }
+            );
             await foreach (
                 List<VolumeExtent> some in VolumePieces.ListAsync(
                     volume,

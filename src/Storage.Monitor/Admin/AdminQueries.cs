@@ -387,6 +387,7 @@ internal sealed partial class AdminQueries(
                     !GatewayRecord.IsKey(entry.Key)
                     && !Disks.SharedDevice.IsKey(entry.Key)
                     && !TierWishes.IsKey(entry.Key)
+                    && !ShareRecord.IsKey(entry.Key)
                     && !SickMark.IsKey(entry.Key)
                     && !HostMaintenance.IsKey(entry.Key)
                     && !DiskEncryption.IsKey(entry.Key)

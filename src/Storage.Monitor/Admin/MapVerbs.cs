@@ -34,6 +34,7 @@ internal static class MapVerbs
         new IdentityVerbs(leader).AddTo(verbs);
         new TierVerbs(leader).AddTo(verbs);
         new TierWishVerbs(leader).AddTo(verbs);
+        new Gateways.ShareVerbs(leader).AddTo(verbs);
         new ConfigVerb(leader).AddTo(verbs);
         new BlocklistVerbs(leader).AddTo(verbs);
         new HealthMuteVerbs(leader, quorum, clock).AddTo(verbs);

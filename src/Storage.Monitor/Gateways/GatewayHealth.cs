@@ -62,6 +62,26 @@ internal static class GatewayHealth
             "repair the hosts' broken paths ('storage target show VOLUME' lists their sessions), and set each host to "
                 + "use only the optimized path (ALUA or ANA)"
         );
+
+        string[] damaged = ListShares(all, portals => portals.DamagedShares);
+        HealthReport.Add(
+            findings,
+            HealthCodes.ShareDamaged,
+            $"damaged shares at {HealthReport.Plural(damaged.Length, "gateway")}",
+            damaged,
+            "'storage share check NAME' tells what is damaged, and 'storage share salvage NAME NEW' copies what is "
+                + "sound into a new share"
+        );
+
+        string[] refused = ListShares(all, portals => portals.UnservedShares);
+        HealthReport.Add(
+            findings,
+            HealthCodes.ShareUnserved,
+            $"{HealthReport.Plural(refused.Length, "gateway")} cannot serve some shares",
+            refused,
+            "end the program that has the share's port ('ss -ltnp' names it), or give the gateway the passphrase of "
+                + "the encrypted share"
+        );
     }
 
     /// <summary>Why a gateway does not serve one of its portals; empty if it serves all.</summary>
@@ -69,4 +89,13 @@ internal static class GatewayHealth
         gateway is { Portals: not null, PortalId: 0 }
             ? "no portal id is free for it; 'storage gateway rm' frees the id of a gateway that is down or stopped"
             : gateway.Portals?.Problem ?? "";
+
+    private static string[] ListShares(GatewayRecord[] gateways, Func<GatewayPortals, string> textOf) =>
+        [
+            .. from gateway in gateways
+            where gateway is { State: GatewayState.Up, Portals: not null }
+            let text = textOf(gateway.Portals!)
+            where text.Length > 0
+            select $"{gateway.Name}: {text}",
+        ];
 }

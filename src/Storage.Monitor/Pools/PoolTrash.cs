@@ -103,6 +103,7 @@ internal static class PoolTrash
         Array.ForEach(FamilyOf(draft, pool), member => draft.RemovePool(member.Id));
         NamespaceVerbs.ForgetPool(draft, pool.Id);
         TierWishVerbs.ForgetPool(draft, pool.Id);
+        Gateways.ShareVerbs.ForgetPool(draft, pool.Id);
     }
 
     /// <summary>Destroys a pool that is in the trash, and logs why.</summary>

@@ -35,6 +35,7 @@ public sealed class VhostService(ServiceContext context)
         var export = new VhostExport(info.Uuid, info.Snapshot?.Id ?? 0, request.ReadOnly || info.Snapshot is not null);
         Access access = export.IsReadOnly ? Access.Read : Access.All;
         await context.Rights.RequireAsync(caller, info.Name.Pool, info.Name.Namespace, access, cancellation);
+        VolumeGuards.RefuseShare(info, "be a guest's disk");
         if (IsFull())
         {
             await RemoveAsync(new RemoveVhostSocketsRequest(), caller, cancellation);

@@ -22,6 +22,8 @@ internal sealed class BackupSource(
 
     public long DataOffset => content.DataOffset;
 
+    public bool IsShare => content.IsShare is true;
+
     /// <summary>The <see cref="Identity"/> of a backup.</summary>
     public static string IdentityOf(Repository repository, BackupName name) => $"{repository.Id} {name.Key}";
 

@@ -221,6 +221,7 @@ internal sealed class SnapshotBackup(
             VolumeId = volumeId,
             Size = volume.Size,
             DataOffset = volume.Info.DataOffset,
+            IsShare = volume.Info.IsShare ? true : null,
             Snapshot = snapshot.Name,
             SnapshotId = snapshot.Id,
             Series = Series,

@@ -132,6 +132,7 @@ public sealed class VolumeService(ServiceContext context)
         VolumeInfo before = await Store.Directory.GetWholeAsync(name, cancellation);
         LookUps.ExpectId(name, before, id);
         long size = before.SizeFor(VolumeSizes.WholeSectors(request.Size));
+        VolumeGuards.RefuseShrinkingShare(before, size);
         if (size < before.Size && !request.AllowShrink)
         {
             throw new ServiceException(

@@ -7,7 +7,11 @@ namespace Storage.Volumes;
 
 /// <summary>Snapshots and fences by the monitors' admin API.</summary>
 /// <param name="admin">Gives the client of the day.</param>
-public sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAuthority, ITenantAuthority, IWishAuthority
+public sealed class AdminVolumeAuthority(Func<AdminClient> admin)
+    : IVolumeAuthority,
+        ITenantAuthority,
+        IWishAuthority,
+        IShareAuthority
 {
     // An entry has to outlast whatever may come back from the dead.
     private static readonly TimeSpan s_fenced = TimeSpan.FromDays(30);
@@ -137,6 +141,25 @@ public sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAutho
         );
         return new Epoch(
             (await admin().TierWishSetAsync(request, cancellationToken: cancellation).ConfigureAwait(false)).Epoch
+        );
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<Epoch> SetShareAsync(
+        Guid volume,
+        ShareRecord? before,
+        ShareRecord? after,
+        CancellationToken cancellation
+    )
+    {
+        var request = new ShareSetRequest
+        {
+            Volume = volume.ToString(),
+            Expected = before?.Encode() ?? "",
+            Record = after?.Encode() ?? "",
+        };
+        return new Epoch(
+            (await admin().ShareSetAsync(request, cancellationToken: cancellation).ConfigureAwait(false)).Epoch
         );
     }
 

@@ -258,6 +258,7 @@ public sealed class VolumeAttacher(VolumeStore store)
         }
 
         store.Guards.RefuseUnlessWhole(steps.Info);
+        VolumeGuards.RefuseShare(steps.Info, "be attached to a node");
         RefuseConflict(steps.Info, own, wanted, isMigration);
         wanted =
             own is not null && NodeNames.AddsDomain(own.Name, wanted.Name) ? wanted with { Name = own.Name } : wanted;

@@ -39,6 +39,8 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
 
     private VolumeImport Import => store.Import;
 
+    private bool IsOfShare => _reader.Note is { IsShare: true };
+
     private ImportRecord Record => new(_reader.From ?? "", _reader.To ?? "", _reader.Note?.To ?? "", _reader.Size);
 
     private string Reset =>
@@ -66,6 +68,11 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
             await store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         }
 
+        if (IsOfShare)
+        {
+            await store.Guards.ExpectLevelAsync(FormatLevel.Shares, cancellation);
+        }
+
         VolumeInfo? there = await Import.TryGetAsync(name, cancellation);
         if (there is null && _reader.From is { } from)
         {
@@ -81,7 +88,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
         }
 
         return await Import.RunLockedAsync(
-            there ?? await Import.CreateAsync(name, _reader.Size, 0, cancellation),
+            there ?? await Import.CreateAsync(name, _reader.Size, 0, IsOfShare, cancellation),
             volume => FillAsync(volume, isNew: there is null),
             cancellation
         );
@@ -145,7 +152,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
         );
         await CompareContinuedAsync(volume);
         NoteDoubtsOfStream(start ?? 0);
-        return await FinishAsync(volume);
+        return await FinishAsync(volume, isNew);
     }
 
     private async ValueTask CompareContinuedAsync(Volume volume)
@@ -194,6 +201,11 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
             {
                 throw new VolumeException(VolumeProblem.Exists, $"snapshot {name with { Snapshot = to }} exists");
             }
+        }
+
+        if (info.IsShare && _reader is { From: null, Note.IsShare: false })
+        {
+            throw Refusal($"volume {name} is a share, and the stream holds a disk: import it under another name");
         }
 
         if (_reader.From is null ? info.DataOffset > 0 && info.Snapshots.All.Count > 0 : _reader.Size < info.DataOffset)
@@ -381,7 +393,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
         }
     }
 
-    private async ValueTask<VolumeInfo> FinishAsync(Volume volume)
+    private async ValueTask<VolumeInfo> FinishAsync(Volume volume, bool isNew)
     {
         long dataOffset = await FindDataOffsetAsync(volume);
         VolumeSnapshot? taken = _reader.To is { } to ? await BeginSnapshotAsync(volume, to) : null;
@@ -391,6 +403,10 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
                 now with
                 {
                     DataOffset = dataOffset,
+                    ShareGeneration = Math.Max(
+                        IsOfShare ? 1UL : 0,
+                        isNew ? now.ShareGeneration : now.NextShareGeneration
+                    ),
                     Snapshots = taken is null ? now.Snapshots : Ready(now.Snapshots, taken),
                 },
             cancellation

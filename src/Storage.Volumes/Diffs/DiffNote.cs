@@ -4,7 +4,7 @@ namespace Storage.Volumes;
 
 /// <summary>
 /// What a stream of changes says of its snapshots beyond their names. It is a line of text, <c>.storage to=ID from=ID
-/// sample=HEX result=HEX encrypted=1</c>, which no snapshot can be called. Readers pass over unknown words.
+/// sample=HEX result=HEX encrypted=1 share=1</c>, which no snapshot can be called. Readers pass over unknown words.
 /// </summary>
 /// <param name="To">The snapshot that the stream holds, as <see cref="SnapshotOrigins.Identify"/> names it.</param>
 /// <param name="IsEncrypted">The volume's data is a LUKS2 container that gateways open.</param>
@@ -12,6 +12,9 @@ internal sealed record DiffNote(string To, bool IsEncrypted)
 {
     private const string Mark = ".storage ";
     private const int LongestIdentity = 128;
+
+    /// <summary>The volume is a share.</summary>
+    public bool IsShare { get; init; }
 
     /// <summary>The snapshot that the stream builds on; null if it has all data.</summary>
     public string? From { get; init; }
@@ -37,6 +40,7 @@ internal sealed record DiffNote(string To, bool IsEncrypted)
             ? null
             : new DiffNote(to, Find("encrypted=") == "1")
             {
+                IsShare = Find("share=") == "1",
                 From = Find("from="),
                 FromSample = FindSample("sample="),
                 ToSample = FindSample("result="),
@@ -59,5 +63,6 @@ internal sealed record DiffNote(string To, bool IsEncrypted)
         $"{Mark}to={To}"
         + (From is null ? "" : string.Create(CultureInfo.InvariantCulture, $" from={From} sample={FromSample:x8}"))
         + (ToSample is null ? "" : string.Create(CultureInfo.InvariantCulture, $" result={ToSample:x8}"))
-        + (IsEncrypted ? " encrypted=1" : "");
+        + (IsEncrypted ? " encrypted=1" : "")
+        + (IsShare ? " share=1" : "");
 }

@@ -15,6 +15,9 @@ public interface IImportSource
     /// <summary>Where the data of an encrypted volume begins; 0 for others.</summary>
     long DataOffset { get; }
 
+    /// <summary>Whether it is the content of a share.</summary>
+    bool IsShare => false;
+
     /// <summary>The most bytes that an interrupted import has to repeat.</summary>
     long BytesBetweenRecords => 256L << 20;
 

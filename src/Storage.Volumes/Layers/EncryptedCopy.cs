@@ -45,7 +45,8 @@ public static class EncryptedCopy
             header.DataOffset + Up(source.Size),
             header.DataOffset,
             FillAsync,
-            cancellation
+            cancellation,
+            source.Info.IsShare
         );
 
         async Task FillAsync(Func<long, ReadOnlyMemory<byte>, Task> take)

@@ -11,6 +11,7 @@ namespace Storage.Block;
 /// version u8, state u8, object order u8, features u64, size i64, created i64 (milliseconds since 1970 UTC). The
 /// attribute <c>snapshots</c> holds its <see cref="VolumeSnapshots"/>, <c>openers</c> its <see cref="VolumeOpeners"/>,
 /// <c>limits</c> its <see cref="VolumeLimits"/>, <c>encryption</c> where the data of an encrypted one begins (i64),
+/// <c>share</c> the <see cref="ShareGeneration"/> of a share (u64),
 /// <c>rollback</c> the operation that has it (<see cref="VolumeState"/>), <c>parent</c> what a clone was made of
 /// (<see cref="VolumeParent"/>); <c>lock</c> belongs to the exclusive lock's owner. The omap names the clones that were
 /// made of its snapshots (<see cref="VolumeClone"/>).
@@ -65,6 +66,18 @@ public sealed record VolumeInfo(
     /// <summary>The <see cref="Size"/> with which clients can use at least so many bytes.</summary>
     [Experimental(NoPromise.Id)]
     public long SizeFor(long usable) => DataOffset == 0 ? usable : DataOffset + LuksContainers.WholeSectors(usable);
+
+    /// <summary>0 unless it is a share. It begins at 1, and rises whenever the content is replaced under the same
+    /// <see cref="Uuid"/>, so that clients' file handles from before cannot reach other files.</summary>
+    [Experimental(NoPromise.Id)]
+    public ulong ShareGeneration { get; init; }
+
+    /// <summary>It holds a file system that gateways serve by NFS, and is no disk.</summary>
+    [Experimental(NoPromise.Id)]
+    public bool IsShare => ShareGeneration != 0;
+
+    /// <summary>The <see cref="ShareGeneration"/> after the content was replaced; 0 if it is no share.</summary>
+    internal ulong NextShareGeneration => IsShare ? Math.Max(1, unchecked(ShareGeneration + 1)) : 0;
 
     /// <summary>How fast its clients may be.</summary>
     [Experimental(NoPromise.Id)]
@@ -176,8 +189,10 @@ public sealed record VolumeInfo(
     private const ulong CopyFeature = 64;
     private const ulong AttachmentsFeature = 256;
     private const ulong TargetsFeature = 512;
+    private const ulong ShareFeature = 1024;
     private const ulong KnownFeatures =
         AttachmentsFeature
+        | ShareFeature
         | TargetsFeature
         | ParentFeature
         | ClonesFeature
@@ -189,6 +204,9 @@ public sealed record VolumeInfo(
 
     /// <summary>Attribute with <see cref="DataOffset"/>.</summary>
     internal const string EncryptionAttribute = "encryption";
+
+    /// <summary>Attribute with <see cref="ShareGeneration"/>.</summary>
+    internal const string ShareAttribute = "share";
 
     /// <summary>Default <see cref="ObjectOrder"/>: 4 MiB.</summary>
     public const int DefaultObjectOrder = 22;
@@ -231,6 +249,7 @@ public sealed record VolumeInfo(
         && Snapshots.Encode().AsSpan().SequenceEqual(other.Snapshots.Encode())
         && State == other.State
         && Mirror == other.Mirror
+        && ShareGeneration == other.ShareGeneration
         && Parent == other.Parent
         && FormerParent == other.FormerParent;
 
@@ -244,6 +263,7 @@ public sealed record VolumeInfo(
             (Parent is null ? 0 : ParentFeature)
                 | (Attachments.Any ? AttachmentsFeature : 0)
                 | (Targets.Any ? TargetsFeature : 0)
+                | (IsShare ? ShareFeature : 0)
                 | (HasClones ? ClonesFeature : 0)
                 | (Mirror.IsSome ? MirrorFeature : 0)
                 | (Mirror.IsCopy ? CopyFeature : 0)
@@ -269,7 +289,8 @@ public sealed record VolumeInfo(
         long pool,
         ReadOnlySpan<byte> header,
         byte[]? encryption = null,
-        VolumeParent? parent = null
+        VolumeParent? parent = null,
+        byte[]? share = null
     )
     {
         var reader = new WireReader(header);
@@ -293,6 +314,13 @@ public sealed record VolumeInfo(
             throw new MalformedDataException($"header of volume {name} has features 0x{features:x} and {parent}");
         }
 
+        bool isShare = (features & ShareFeature) != 0;
+        ulong generation = isShare && share is { Length: sizeof(ulong) } ? HeaderNumber.Decode(share) : 0;
+        if (isShare && generation == 0)
+        {
+            throw new MalformedDataException($"header of volume {name} says that it is a share, but has no generation");
+        }
+
         long dataOffset = (features & EncryptionFeature) == 0 ? 0 : new WireReader(encryption).ReadInt64();
         if (
             dataOffset < 0
@@ -311,6 +339,7 @@ public sealed record VolumeInfo(
         return new VolumeInfo(name, id, pool, size, order, created, state == 1)
         {
             DataOffset = dataOffset,
+            ShareGeneration = generation,
             Parent = parent,
             HasClones = (features & ClonesFeature) != 0,
             Map =

@@ -16,7 +16,6 @@ namespace Storage.Volumes;
 public static class VolumeUuid
 {
     private const uint VersionAndVariant = 0x8000_8000;
-    private const uint VersionAndVariantMask = 0xF000_C000;
 
     /// <summary>Makes the identifier; <see cref="Guid.Empty"/> if a damaged directory has given no id.</summary>
     internal static Guid Of(VolumePlace origin, long createdUnixMilliseconds)
@@ -39,14 +38,6 @@ public static class VolumeUuid
     }
 
     /// <summary>Where the volume was created; null if the UUID is of another kind.</summary>
-    public static VolumePlace? OriginOf(Guid uuid)
-    {
-        ReadOnlySpan<byte> bytes = uuid.ToByteArray(bigEndian: true);
-        ulong id =
-            (BinaryPrimitives.ReadUInt64BigEndian(bytes) & ~0xFFFFUL)
-            | BinaryPrimitives.ReadUInt16BigEndian(bytes[10..]);
-        return (BinaryPrimitives.ReadUInt32BigEndian(bytes[6..]) & VersionAndVariantMask) == VersionAndVariant
-            ? new VolumePlace(BinaryPrimitives.ReadUInt32BigEndian(bytes[12..]), VolumeObjects.IdOf(id))
-            : null;
-    }
+    public static VolumePlace? OriginOf(Guid uuid) =>
+        VolumeObjects.OriginOf(uuid) is var (pool, id) ? new VolumePlace(pool, VolumeObjects.IdOf(id)) : null;
 }

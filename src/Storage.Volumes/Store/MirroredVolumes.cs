@@ -53,6 +53,7 @@ public sealed class MirroredVolumes(VolumeStore store)
                 info with
                 {
                     Mirror = mark,
+                    ShareGeneration = info.Mirror.IsCopy ? info.NextShareGeneration : info.ShareGeneration,
                 },
                 null,
                 cancellation,
@@ -68,6 +69,11 @@ public sealed class MirroredVolumes(VolumeStore store)
         if (!VolumeName.MayHoldVolumes(pool))
         {
             throw new VolumeException($"pool {pool.Name} is not for volumes here: its application is not 'block'");
+        }
+
+        if (wanted.IsShare)
+        {
+            await store.Guards.ExpectLevelAsync(FormatLevel.Shares, cancellation);
         }
 
         if (
@@ -96,6 +102,13 @@ public sealed class MirroredVolumes(VolumeStore store)
             cancellation
         );
         await store.Creation.CreateAsync(info, cancellation);
+    }
+
+    /// <summary>Marks the copy of a share that an older release has made as a plain volume.</summary>
+    public async ValueTask MarkCopyAsShareAsync(VolumeInfo copy, CancellationToken cancellation)
+    {
+        await store.Guards.ExpectLevelAsync(FormatLevel.Shares, cancellation);
+        await store.Headers.ReplaceHeaderAsync(copy, copy with { ShareGeneration = 1 }, null, cancellation);
     }
 
     /// <summary>Removes what an interrupted <see cref="CreateCopyAsync"/> has left of a copy that is no longer

@@ -76,6 +76,7 @@ public sealed class VolumeClones(VolumeStore store)
         {
             Parent = new VolumeParent(origin.PoolId, origin.Id, snapshot.Id, snapshot.Size),
             DataOffset = origin.DataOffset, // the keys too are its parent's
+            ShareGeneration = origin.IsShare ? 1UL : 0,
         };
         clone = await store.Maps.WithMapAsync(clone, cancellation);
 

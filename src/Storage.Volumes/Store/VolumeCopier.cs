@@ -37,7 +37,8 @@ public sealed class VolumeCopier(VolumeStore store)
             VolumeInfo.DefaultObjectOrder,
             source.DataOffset,
             new VolumeState.Importing(new VolumeMaker(source.Place)),
-            CancellationToken.None
+            CancellationToken.None,
+            isShare: source.IsShare
         );
     }
 

@@ -20,8 +20,8 @@ public sealed class VolumeCreation(VolumeStore store)
     private static readonly byte[] s_valid = [VolumeDirectory.EntryVersion, 0];
     private static readonly byte[] s_revoked = [VolumeDirectory.EntryVersion, 1];
 
-    /// <summary>Creates a volume that has a container's header before its data, a state or notes from its first
-    /// moment.</summary>
+    /// <summary>Creates a volume that has a container's header before its data, a state, notes or the mark of a
+    /// share from its first moment.</summary>
     public async ValueTask<VolumeInfo> CreateAsync(
         VolumeName name,
         long size,
@@ -29,7 +29,8 @@ public sealed class VolumeCreation(VolumeStore store)
         long dataOffset,
         VolumeState state,
         CancellationToken cancellation,
-        IReadOnlyDictionary<string, string>? metadata = null
+        IReadOnlyDictionary<string, string>? metadata = null,
+        bool isShare = false
     )
     {
         VolumeGuards.CheckSize(size);
@@ -41,6 +42,11 @@ public sealed class VolumeCreation(VolumeStore store)
                 $"object order {objectOrder} is outside {VolumeInfo.SmallestObjectOrder} to "
                     + $"{VolumeInfo.LargestObjectOrder}"
             );
+        }
+
+        if (isShare)
+        {
+            await store.Guards.ExpectLevelAsync(FormatLevel.Shares, cancellation);
         }
 
         PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
@@ -55,6 +61,7 @@ public sealed class VolumeCreation(VolumeStore store)
         )
         {
             DataOffset = dataOffset,
+            ShareGeneration = isShare ? 1UL : 0,
             State = state,
         };
         info = await store.Maps.WithMapAsync(info, cancellation);

@@ -192,7 +192,7 @@ public sealed class VolumeExport(VolumeStore store)
         }
 
         SnapshotOrigins origins = await SnapshotOrigins.ReadAsync(store, info, cancellation);
-        var note = new DiffNote(origins.Identify(snapshot), info.DataOffset > 0);
+        var note = new DiffNote(origins.Identify(snapshot), info.DataOffset > 0) { IsShare = info.IsShare };
         if (since is null)
         {
             return note;

@@ -87,6 +87,34 @@ public sealed class VolumeGuards(VolumeStore store)
         }
     }
 
+    /// <summary>Throws <see cref="VolumeException"/> for a share. Its snapshots can be read like any disk.</summary>
+    /// <param name="info">The volume or snapshot.</param>
+    /// <param name="what">What only a disk can, as in <c>be attached</c>.</param>
+    public static void RefuseShare(VolumeInfo info, string what)
+    {
+        if (info is { IsShare: true, Snapshot: null })
+        {
+            throw new VolumeException(
+                VolumeProblem.Invalid,
+                $"volume {info.Name} is a share, so it cannot {what}: clients mount it by NFS, and 'storage share info "
+                    + $"{info.Name}' shows how"
+            );
+        }
+    }
+
+    /// <summary>Throws <see cref="VolumeException"/> if a share would get smaller.</summary>
+    public static void RefuseShrinkingShare(VolumeInfo info, long size)
+    {
+        if (info.IsShare && size < info.Size)
+        {
+            throw new VolumeException(
+                VolumeProblem.Invalid,
+                $"volume {info.Name} is a share of {info.UsableSize} bytes, and a share can only grow: create a "
+                    + "smaller one, and copy the files"
+            );
+        }
+    }
+
     internal static void RefuseUnfinished(VolumeInfo info)
     {
         if (info.Maker is { } maker)

@@ -42,7 +42,8 @@ public sealed class VolumeHeaders(VolumeStore store)
             pool,
             attributes.GetValueOrDefault(VolumeInfo.HeaderAttribute),
             attributes.GetValueOrDefault(VolumeInfo.EncryptionAttribute),
-            VolumeParent.Decode(name, attributes.GetValueOrDefault(VolumeParent.Attribute))
+            VolumeParent.Decode(name, attributes.GetValueOrDefault(VolumeParent.Attribute)),
+            attributes.GetValueOrDefault(VolumeInfo.ShareAttribute)
         ) with
         {
             Snapshots = VolumeSnapshots.Decode(name, attributes.GetValueOrDefault(VolumeSnapshots.Attribute)),
@@ -92,6 +93,11 @@ public sealed class VolumeHeaders(VolumeStore store)
         if (info.DataOffset > 0)
         {
             header.AddAttribute(OperationCode.SetAttribute, VolumeInfo.EncryptionAttribute, info.EncodeEncryption());
+        }
+
+        if (info.IsShare)
+        {
+            Put(header, VolumeInfo.ShareAttribute, HeaderNumber.Encode(info.ShareGeneration));
         }
 
         if (info.Parent is not null)
@@ -204,6 +210,17 @@ public sealed class VolumeHeaders(VolumeStore store)
                 VolumeInfo.EncryptionAttribute,
                 after.EncodeEncryption()
             );
+        }
+
+        if (before.ShareGeneration != after.ShareGeneration)
+        {
+            if (before.IsShare)
+            {
+                byte[] known = HeaderNumber.Encode(before.ShareGeneration);
+                operation.AddAttribute(OperationCode.CompareAttribute, VolumeInfo.ShareAttribute, known);
+            }
+
+            Put(operation, VolumeInfo.ShareAttribute, HeaderNumber.Encode(after.ShareGeneration));
         }
 
         if (before.Parent != after.Parent)

@@ -118,6 +118,7 @@ public sealed class VolumeImport(VolumeStore store)
     /// <param name="fill">Brings the pieces, in any order, each with its place; what it leaves out is zeroes. Called on
     /// the loop.</param>
     /// <param name="cancellation">Gives up; the volume then cannot be opened until this was repeated.</param>
+    /// <param name="isShare">The pieces are those of a share.</param>
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">The name is taken.</exception>
     internal async ValueTask<VolumeInfo> MakeOfPiecesAsync(
@@ -125,7 +126,8 @@ public sealed class VolumeImport(VolumeStore store)
         long size,
         long dataOffset,
         Func<Func<long, ReadOnlyMemory<byte>, Task>, Task> fill,
-        CancellationToken cancellation = default
+        CancellationToken cancellation = default,
+        bool isShare = false
     ) =>
         await FillEmptyAsync(
             name,
@@ -138,7 +140,8 @@ public sealed class VolumeImport(VolumeStore store)
                 await filling;
                 return size;
             },
-            cancellation
+            cancellation,
+            isShare: isShare
         );
 
     /// <summary>Makes a volume of a source that can be read again, and notes from time to time how far it has come.
@@ -162,7 +165,7 @@ public sealed class VolumeImport(VolumeStore store)
     {
         ImportRecord record = ImportRecord.OfImage with { Source = source.Identity };
         long start = 0;
-        return FillEmptyAsync(name, source.Size, source.DataOffset, FillAsync, cancellation, Choose);
+        return FillEmptyAsync(name, source.Size, source.DataOffset, FillAsync, cancellation, Choose, source.IsShare);
 
         ImportRecord Choose(ImportRecord? earlier)
         {
@@ -260,6 +263,7 @@ public sealed class VolumeImport(VolumeStore store)
         VolumeName name,
         long size,
         long dataOffset,
+        bool isShare,
         CancellationToken cancellation
     ) =>
         store.Creation.CreateAsync(
@@ -268,7 +272,8 @@ public sealed class VolumeImport(VolumeStore store)
             VolumeInfo.DefaultObjectOrder,
             dataOffset,
             new VolumeState.Importing(),
-            cancellation
+            cancellation,
+            isShare: isShare
         );
 
     /// <summary>Lets a function fill a volume that this command has just made (<see cref="VolumeMaker"/>) and return
@@ -408,7 +413,8 @@ public sealed class VolumeImport(VolumeStore store)
         long dataOffset,
         Func<Volume, VolumeWrites, ValueTask<long>> fill,
         CancellationToken cancellation,
-        Func<ImportRecord?, ImportRecord>? chooseRecord = null
+        Func<ImportRecord?, ImportRecord>? chooseRecord = null,
+        bool isShare = false
     )
     {
         VolumeGuards.CheckSize(size);
@@ -417,9 +423,14 @@ public sealed class VolumeImport(VolumeStore store)
             await store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         }
 
+        if (isShare)
+        {
+            await store.Guards.ExpectLevelAsync(FormatLevel.Shares, cancellation);
+        }
+
         VolumeInfo? there = await FindInterruptedAsync(name, cancellation);
         return await RunLockedAsync(
-            there ?? await CreateAsync(name, size, dataOffset, cancellation),
+            there ?? await CreateAsync(name, size, dataOffset, isShare, cancellation),
             async volume =>
             {
                 // Again, with the lock: a second import under this name may have ended, or died, meanwhile.
@@ -437,7 +448,15 @@ public sealed class VolumeImport(VolumeStore store)
                 }
 
                 await WriteAsync(volume, writes => fill(volume, writes), cancellation);
-                return await EndAsync(volume, now => now with { DataOffset = dataOffset }, cancellation);
+                ulong generation =
+                    !isShare ? 0
+                    : there is null ? 1
+                    : Math.Max(1, volume.Info.NextShareGeneration);
+                return await EndAsync(
+                    volume,
+                    now => now with { DataOffset = dataOffset, ShareGeneration = generation },
+                    cancellation
+                );
             },
             cancellation
         );

@@ -60,7 +60,9 @@ public sealed class VolumeMover(VolumeStore store)
         VolumeName moved = await store.Moved.FindNameAsync(source, source.MovedTo!, cancellation);
         await store.Targets.ForgetAsync(source, cancellation);
         await store.Creation.RemoveAbandonedAsync(source.MovedTo!.PoolId, moved, cancellation);
-        return await ReadMovedAsync(source, cancellation) with { Name = moved };
+        VolumeInfo arrived = await ReadMovedAsync(source, cancellation) with { Name = moved };
+        await store.Shares.FollowMoveAsync(source, arrived, cancellation);
+        return arrived;
     }
 
     /// <summary>Takes an interrupted move back if the volume has no new name yet, so that guests can open it.</summary>

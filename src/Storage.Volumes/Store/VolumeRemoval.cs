@@ -247,6 +247,7 @@ public sealed class VolumeRemoval(VolumeStore store)
         await store.Barriers.MakeAllLookAsync(volume, cancellation);
         await store.Objects.RemoveObjectsAsync(volume, progress, cancellation);
         await store.Wishes.ForgetAsync(info.Place, cancellation);
+        await store.Shares.ChangeOwnAsync(info, _ => null, cancellation);
         if (await store.Clones.TryKeepAsync(info, entry, cancellation))
         {
             return true;

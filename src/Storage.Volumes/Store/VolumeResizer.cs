@@ -33,6 +33,7 @@ public sealed class VolumeResizer(VolumeStore store)
         VolumeGuards.RefuseSizeBelowKeys(info with { Size = size });
         size = info.SizeFor(size - info.DataOffset);
         VolumeGuards.CheckSize(size);
+        VolumeGuards.RefuseShrinkingShare(info, size);
         if (size < info.Size)
         {
             if (!allowShrink)
@@ -93,6 +94,7 @@ public sealed class VolumeResizer(VolumeStore store)
                 // Another command may have rolled the volume back, or shrunk it further, while this one waited.
                 await store.RefreshAsync(volume, cancellation);
                 store.Guards.RefuseUnlessWhole(volume.Info);
+                VolumeGuards.RefuseShrinkingShare(volume.Info, size);
                 if (size > volume.Size)
                 {
                     await store.Namespaces.GrowInNamespaceAsync(volume.Info with { Size = size }, cancellation);

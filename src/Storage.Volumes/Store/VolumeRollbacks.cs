@@ -202,6 +202,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
                 {
                     Size = snapshot.Size,
                     Parent = SnapshotViews.ParentAt(info, snapshot),
+                    ShareGeneration = info.NextShareGeneration,
                     State = VolumeState.Idle,
                 },
             cancellation,

@@ -116,6 +116,11 @@ public sealed class VolumeSettings(VolumeStore store)
         await ExpectSettingsAsync(name, cancellation);
         VolumeInfo info = await store.GetAsync(name, cancellation);
         VolumeGuards.RefuseMoved(info);
+        if (attribute == VolumeInfo.CacheAttribute && number != 0)
+        {
+            VolumeGuards.RefuseShare(info, "have a write-back cache");
+        }
+
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
         VolumeHeaders.Put(operation, attribute, HeaderNumber.Encode((ulong)number));
         ResultCode result = await store.Client.TryRunAsync(

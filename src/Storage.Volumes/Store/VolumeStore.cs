@@ -235,6 +235,13 @@ public sealed class VolumeStore
     [Experimental(NoPromise.Id)]
     public VolumeWishes Wishes => field ??= new(this);
 
+    /// <summary>The ports and rules of shares.</summary>
+    [Experimental(NoPromise.Id)]
+    public VolumeShares Shares => field ??= new(this);
+
+    /// <summary>The monitors' part in shares; null if this store has no way to them.</summary>
+    internal IShareAuthority? ShareAuthority => _authority as IShareAuthority;
+
     /// <summary>The monitors' part in wishes; null if this store has no way to them.</summary>
     internal IWishAuthority? WishAuthority => _authority as IWishAuthority;
 

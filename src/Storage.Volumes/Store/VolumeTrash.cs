@@ -94,6 +94,7 @@ public sealed class VolumeTrash(VolumeStore store)
             {
                 Check(await store.Headers.RereadAsync(info, cancellation));
                 await MoveEntryAsync(volume, trashed.Key, trashed.Encode(), cancellation);
+                await store.Shares.SetPausedAsync(info, true, cancellation);
             },
             cancellation
         );
@@ -204,6 +205,7 @@ public sealed class VolumeTrash(VolumeStore store)
         await new VolumeNames(store).NoteAsync(pool.Id, trashed.Id, name, cancellation);
         await store.Creation.RemoveAbandonedAsync(pool.Id, name, cancellation);
         await store.Wishes.RefreshAsync(volume.Info with { Name = name }, cancellation);
+        await store.Shares.SetPausedAsync(volume.Info, false, cancellation);
         return await store.Headers.RereadAsync(volume.Info with { Name = name }, cancellation);
 
         async ValueTask<VolumeInfo> ReadWholeAsync() =>

@@ -261,6 +261,10 @@ public sealed class VolumeTargets(VolumeStore store)
                 ?? throw new VolumeException(VolumeProblem.NotFound, $"that snapshot of volume {volume.Name} is gone");
             store.Mirrors.RefuseMirrorsSnapshot(volume, snapshot.Name);
         }
+        else
+        {
+            VolumeGuards.RefuseShare(volume, "be exported by iSCSI or NVMe");
+        }
 
         // Who may write to a whole pool can give a header the UUID of another's volume, and so its target's name.
         FoundVolume? found = await store.Lookup.FindAsync(id.Volume, cancellation);

@@ -59,6 +59,11 @@ internal sealed class VolumeRelease(VolumeStore store)
         await authority.ReleaseAsync(info.PoolId, id, info.Snapshots.All.Select(one => one.Id), cancellation);
         await store.Barriers.MakeAllLookAsync(locked, cancellation);
         await RemoveOtherNamesAsync(info, origin.Name, cancellation);
+        if (origin.Name != target.Namespace)
+        {
+            // The hosts that the former owner has admitted must not reach the next owner's files.
+            await store.Shares.ChangeOwnAsync(info, record => record with { Rules = [] }, cancellation);
+        }
     }
 
     /// <summary>Takes a place that is gone off the map, if it was released. While its volume lives on in another pool

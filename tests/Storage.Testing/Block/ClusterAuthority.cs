@@ -6,7 +6,7 @@ using Storage.Volumes;
 namespace Storage.Tests.Kit.Block;
 
 /// <summary>The monitors' part in volumes, on the map authority of an <see cref="OsdCluster"/>.</summary>
-public sealed class ClusterAuthority(OsdCluster cluster) : IVolumeAuthority, IWishAuthority
+public sealed class ClusterAuthority(OsdCluster cluster) : IVolumeAuthority, IWishAuthority, IShareAuthority
 {
     private readonly Dictionary<ulong, ulong> _given = [];
 
@@ -71,6 +71,31 @@ public sealed class ClusterAuthority(OsdCluster cluster) : IVolumeAuthority, IWi
                 increment.Configuration[change.Subject.Key] = TierWishes.ValueOf(change.Wish, change.Label);
             }
         });
+        return new ValueTask<Epoch>(cluster.Monitor.Map.Epoch);
+    }
+
+    public ValueTask<Epoch> SetShareAsync(
+        Guid volume,
+        ShareRecord? before,
+        ShareRecord? after,
+        CancellationToken cancellation
+    )
+    {
+        ThrowIfFailing();
+        ClusterMap map = cluster.Monitor.Map;
+        if (ShareRecord.FindStored(map, volume) == before)
+        {
+            int free = ShareRecord
+                .StoredIn(map)
+                .Select(one => one.Port + 1)
+                .DefaultIfEmpty(KnownSettings.ShareFirstPort.Usual)
+                .Max();
+            after = after is { Port: 0 } ? after with { Port = free } : after;
+            cluster.Monitor.ChangeNow(increment =>
+                increment.Configuration[ShareRecord.KeyOf(volume)] = after?.Encode()
+            );
+        }
+
         return new ValueTask<Epoch>(cluster.Monitor.Map.Epoch);
     }
 

@@ -16,7 +16,8 @@ public sealed class MortalClient(IObjectClient client, IVolumeAuthority authorit
     : PassingClient(client),
         IObjectClient,
         IVolumeAuthority,
-        IWishAuthority
+        IWishAuthority,
+        IShareAuthority
 {
     private int _left = steps;
 
@@ -86,6 +87,17 @@ public sealed class MortalClient(IObjectClient client, IVolumeAuthority authorit
     {
         Step();
         return ((IWishAuthority)authority).SetWishesAsync(changes, cancellation);
+    }
+
+    public ValueTask<Epoch> SetShareAsync(
+        Guid volume,
+        ShareRecord? before,
+        ShareRecord? after,
+        CancellationToken cancellation
+    )
+    {
+        Step();
+        return ((IShareAuthority)authority).SetShareAsync(volume, before, after, cancellation);
     }
 
     private void Step() => ObjectDisposedException.ThrowIf(_left-- <= 0, this);

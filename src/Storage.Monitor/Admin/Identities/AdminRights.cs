@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Monitor.Gateways;
 using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
@@ -100,6 +101,12 @@ internal static class AdminRights
             "NamespaceRetire" => rights.IsAdmin || WritesData(NamespaceRetireRequest.Parser.ParseFrom(request).PoolId),
             "TierWishSet" => TierWishSetRequest.Parser.ParseFrom(request) is var wishes
                 && (Writes(wishes.PoolId) || tenant.Allow(wishes) || (wishes.PoolId == 0 && ManagesS3(rights))),
+            // It opens a volume to a network, so it takes rights to the data.
+            "ShareSet" => rights.IsAdmin
+                || (
+                    ShareChange.Read(ShareSetRequest.Parser.ParseFrom(request)) is { } share
+                    && (WritesAll(share.Places.Select(place => place.Pool)) || tenant.Allow(share))
+                ),
             "BlocklistAdd" => operates
                 || (
                     BlocklistAddRequest.Parser.ParseFrom(request) is { Kind: BlocklistKind.LockOwner } fence
@@ -118,6 +125,11 @@ internal static class AdminRights
         bool IsNode(string host) => rights.IsNode && who.Name == Entity.NodePrefix + host;
 
         bool Writes(long id) => operates || WritesData(id);
+
+        // A volume may have come from a pool that is gone.
+        bool WritesAll(IEnumerable<long> pools) =>
+            pools.Where(id => map.FindPool(id) is { Trash: null }).ToArray() is { Length: > 0 } present
+            && present.All(WritesData);
 
         bool WritesData(long id) => map.FindPool(id) is { TierOf: 0 } pool && rights.In(pool) == Access.All;
     }

@@ -1,5 +1,6 @@
 using Google.Protobuf.Collections;
 using Storage.Cluster;
+using Storage.Monitor.Gateways;
 using Storage.Rpc.Admin;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
@@ -53,6 +54,21 @@ internal sealed class NamespaceRights(Capabilities rights, ClusterMap map)
                     && map.TierWishes.HasRoomForTenant(request.PoolId, volume),
                 _ => false,
             }
+        );
+
+    /// <summary>A tenant may share its own volumes. The monitors choose the port, which is one of the gateways'
+    /// machines.</summary>
+    public bool Allow(ShareChange change) =>
+        change.Places.All(place =>
+            map.Tenants.OwnerOf(place.Pool, place.Id) is not null && FindWritable(place.Id) is not null
+        )
+        && (
+            change.After is not { } after
+            || (
+                after.Port == (change.Before?.Port ?? 0)
+                && after.Place == VolumeObjects.OriginOf(change.Volume)
+                && (change.Before is not null || ShareRecord.HasRoomForTenant(map, after.Place.Id))
+            )
         );
 
     /// <summary>Half of the blocklist stays free for the cluster's own gateways.</summary>

@@ -107,7 +107,7 @@ internal static class HeaderRules
         }
 
         // The rest concerns nothing but the volume itself. The number 0 is stored as no value.
-        return IsAmong(name, "maintenance command_stamp unflushed growing_to"u8)
+        return IsAmong(name, "maintenance command_stamp unflushed growing_to share"u8)
                 ? value.IsEmpty || (value.Length == sizeof(ulong) && value.ContainsAnyExcept((byte)0))
             : IsAmong(name, "name former_name made_by"u8) ? IsText(value)
             : IsAmong(name, "volume encryption made_of import attachments lock_wanted reservations guest_marks"u8);
