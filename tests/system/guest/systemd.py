@@ -13,6 +13,7 @@ def boot_systemd(guest: Linux) -> Job:
         cd /etc/systemd/system
         for unit in getty.target systemd-firstboot.service systemd-remount-fs.service multipathd.service \\
             systemd-udev-trigger.service ldconfig.service systemd-journal-catalog-update.service \\
+            rpcbind.service rpcbind.socket nfs-client.target \\
             iscsid.service open-iscsi.service nvmf-autoconnect.service tlshd.service; do ln -sf /dev/null $unit; done
         """)
     system = guest.start("""
