@@ -35,6 +35,12 @@ public interface IVolume
     /// <inheritdoc cref="Volume.WriteAsync"/>
     ValueTask<ResultCode> WriteAsync(long offset, BufferSegment data, CancellationToken cancellation = default);
 
+    /// <summary>Writes also where the pool is full or over its quota, from the disks' reserve. It is for what has to be
+    /// written so that space can be freed. A layer that cannot pass this on writes as usual.</summary>
+    /// <param name="offset">First byte, a multiple of 4096.</param>
+    /// <param name="data">A multiple of 4096 bytes.</param>
+    ValueTask<ResultCode> WriteFromReserveAsync(long offset, BufferSegment data) => WriteAsync(offset, data);
+
     /// <inheritdoc cref="Volume.ZeroAsync"/>
     ValueTask<ResultCode> ZeroAsync(
         long offset,

@@ -272,6 +272,10 @@ public sealed partial class Volume : IVolume
         CancellationToken cancellation = default
     ) => Start(RequestKind.Write, offset, data.Length, data, null, null, cancellation);
 
+    /// <inheritdoc/>
+    ValueTask<ResultCode> IVolume.WriteFromReserveAsync(long offset, BufferSegment data) =>
+        Start(RequestKind.Write, offset, data.Length, data, null, null, default, usesReserve: true);
+
     /// <summary>Makes a range read as zeroes.</summary>
     /// <param name="offset">First byte.</param>
     /// <param name="length">Bytes.</param>
@@ -715,7 +719,8 @@ public sealed partial class Volume : IVolume
         CancellationToken cancellation,
         int mostExtents = 0,
         ulong since = 0,
-        DataUsage? use = null
+        DataUsage? use = null,
+        bool usesReserve = false
     )
     {
         if (offset < 0 || length < 0 || offset > Info.Size || length > Info.Size - offset)
@@ -742,6 +747,7 @@ public sealed partial class Volume : IVolume
         VolumeRequest request = RentRequest();
         request.Prepare(kind, offset, length, data, read, extents, cancellation);
         request.Use = use ?? _uses.Of(kind, offset, length);
+        request.UsesReserve = usesReserve;
         if (kind == RequestKind.Extents)
         {
             return StartExtents(request, length, mostExtents, since);

@@ -54,6 +54,9 @@ internal sealed partial class VolumeRequest(Volume volume) : IValueTaskSource<Re
     /// <summary>What its operations tell the OSDs, also those that read a clone's parent.</summary>
     public DataUsage Use { get; set; }
 
+    /// <summary>A write may use the disks' reserve, as whatever frees space always may.</summary>
+    public bool UsesReserve { get; set; }
+
     public BufferSegment Data { get; private set; }
 
     public VolumeRead? Read { get; private set; }
@@ -311,7 +314,13 @@ internal sealed partial class VolumeRequest(Volume volume) : IValueTaskSource<Re
     }
 
     private void Send(ObjectPart part, long index) =>
-        volume.StartPart(this, part, index, evenIfFull: Kind is RequestKind.Zero or RequestKind.Discard, _cancellation);
+        volume.StartPart(
+            this,
+            part,
+            index,
+            UsesReserve || Kind is RequestKind.Zero or RequestKind.Discard,
+            _cancellation
+        );
 
     private void Finish()
     {

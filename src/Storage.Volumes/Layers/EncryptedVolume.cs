@@ -50,6 +50,15 @@ public sealed class EncryptedVolume : IVolume, IDisposable
         _sector = header.SectorSize;
     }
 
+    private EncryptedVolume(IVolume below, EncryptedVolume keyed) =>
+        (_below, _cipher, _dataOffset, _firstNumber, _sector) = (
+            below,
+            keyed._cipher,
+            keyed._dataOffset,
+            keyed._firstNumber,
+            keyed._sector
+        );
+
     /// <inheritdoc/>
     public VolumeInfo Info => _below.Info;
 
@@ -109,6 +118,16 @@ public sealed class EncryptedVolume : IVolume, IDisposable
         : _parts.Count == 0 && offset == Down(offset) && data.Length == Down(data.Length)
             ? WriteWhole(offset, data, cancellation)
         : TrackAsync(WriteInPartsAsync(offset, data, cancellation));
+
+    /// <inheritdoc/>
+    public ValueTask<ResultCode> WriteFromReserveAsync(long offset, BufferSegment data) =>
+        IsWithin(offset, data.Length) && offset == Down(offset) && data.Length == Down(data.Length)
+            ? WriteWhole(offset, data, default, usesReserve: true)
+            : new(ResultCode.Invalid);
+
+    /// <summary>Opens a snapshot of the same volume with this layer's key, which spares it the slow derivation from the
+    /// passphrase. The result must not be disposed of, nor be used after this layer is.</summary>
+    public IVolume OpenSnapshot(Volume snapshot) => new EncryptedVolume(snapshot, this);
 
     // Whole sectors, and what is left before and behind them.
     private async ValueTask<ResultCode> WriteInPartsAsync(
@@ -337,7 +356,12 @@ public sealed class EncryptedVolume : IVolume, IDisposable
         into.Add(plain.Slice(skipped, Math.Min(stored - skipped, length)), length);
     }
 
-    private ValueTask<ResultCode> WriteWhole(long offset, BufferSegment data, CancellationToken cancellation)
+    private ValueTask<ResultCode> WriteWhole(
+        long offset,
+        BufferSegment data,
+        CancellationToken cancellation,
+        bool usesReserve = false
+    )
     {
         PageBuffer secret = BufferPool.Shared.Rent(data.Length);
         ReadOnlySpan<byte> source = data.Span;
@@ -346,11 +370,10 @@ public sealed class EncryptedVolume : IVolume, IDisposable
             _cipher.Encrypt(NumberOf(offset + at), source.Slice(at, _sector), secret.Span[at..]);
         }
 
-        ValueTask<ResultCode> write = _below.WriteAsync(
-            _dataOffset + offset,
-            secret.Slice(0, data.Length),
-            cancellation
-        );
+        BufferSegment stored = secret.Slice(0, data.Length);
+        ValueTask<ResultCode> write = usesReserve
+            ? _below.WriteFromReserveAsync(_dataOffset + offset, stored)
+            : _below.WriteAsync(_dataOffset + offset, stored, cancellation);
         secret.Release(); // the volume holds it for as long as it needs it
         return write;
     }

@@ -1,0 +1,73 @@
+namespace Storage.Files;
+
+/// <summary>What a client may have to reclaim after a failover. The numbers are stored.</summary>
+[Flags]
+public enum ClientMarks : byte
+{
+    /// <summary>Nothing; it has no record.</summary>
+    None = 0,
+
+    /// <summary>Open files.</summary>
+    Opens = 1,
+
+    /// <summary>Locks on ranges of files.</summary>
+    Locks = 2,
+
+    /// <summary>Opens that deny others the reading or writing of a file.</summary>
+    Denials = 4,
+}
+
+/// <summary>The clients that may reclaim their opens and locks from the share's next server.</summary>
+public sealed class ClientRecords
+{
+    /// <summary>The most records that are read.</summary>
+    public const int Most = 10_000;
+
+    private readonly MetadataStore _store;
+
+    internal ClientRecords(MetadataStore store) => _store = store;
+
+    /// <summary>Lists the records.</summary>
+    /// <exception cref="ShareDamagedException">They cannot be read.</exception>
+    /// <exception cref="ShareStoppedException">The file system has stopped.</exception>
+    public async ValueTask<List<(byte[] Name, ClientMarks Marks)>> ListAsync()
+    {
+        var clients = new List<(byte[], ClientMarks)>();
+        await foreach ((byte[] key, byte[]? value) in _store.ScanAsync(TreeKeys.Of(TreeKeys.Share, KeyKind.Client)))
+        {
+            clients.Add(
+                value is [not 0 and var marks] && clients.Count < Most
+                    ? (TreeKeys.SuffixOf(key).ToArray(), (ClientMarks)marks)
+                    : throw TreeKeys.Malformed(key)
+            );
+        }
+
+        return clients;
+    }
+
+    /// <summary>Adds marks to a client's record, and returns when that is durable. It works in a full share too.</summary>
+    /// <param name="name">At most 64 bytes.</param>
+    /// <param name="marks">The marks; none to remove the record.</param>
+    /// <exception cref="ShareStoppedException">The file system has stopped.</exception>
+    public async ValueTask<FileError> MarkAsync(byte[] name, ClientMarks marks)
+    {
+        byte[] key = TreeKeys.Of(TreeKeys.Share, KeyKind.Client, name);
+        FileResult<bool> result = await _store.RunAsync<bool>(transaction =>
+        {
+            var old = (ClientMarks)(
+                transaction.TryGet(key, out ReadOnlySpan<byte> value) && value is [var one] ? one : 0
+            );
+            if (marks == ClientMarks.None)
+            {
+                transaction.Delete(key);
+            }
+            else if (!old.HasFlag(marks))
+            {
+                transaction.Put(key, [(byte)(old | marks)]);
+            }
+
+            return true;
+        });
+        return result.Error;
+    }
+}

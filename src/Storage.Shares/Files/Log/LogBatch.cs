@@ -1,0 +1,106 @@
+using System.Buffers.Binary;
+using Storage.Coding;
+
+namespace Storage.Files;
+
+/// <summary>Where a batch of the log begins.</summary>
+/// <param name="Position">The bytes that were ever written before it. Its place in the ring follows from that.</param>
+/// <param name="Predecessor">The checksum of the batch before it.</param>
+internal readonly record struct LogPlace(long Position, uint Predecessor);
+
+/// <summary>
+/// The format of the log's batches. A batch holds whole transactions, and counts only as a whole.
+/// <code>
+/// 0 CRC-32C of all that follows up to the padding u32, 4 bytes of changes i32, 8 salt u64, 16 position i64,
+/// 24 predecessor u32, 28 changes; then zeroes up to the end of a block
+/// a change: key's length u16, value's length u16 or 0xFFFF for a removal, key, value
+/// </code>
+/// </summary>
+internal static class LogBatch
+{
+    public const int HeaderBytes = 28;
+    public const int MostBytes = 256 << 10;
+
+    private const int LengthsBytes = 4;
+    private const ushort Removal = 0xFFFF;
+
+    public static int BytesOf(TreeChange change) => LengthsBytes + change.Key.Length + (change.Value?.Length ?? 0);
+
+    public static int Pad(int bytes) => (bytes + FileLimits.BlockBytes - 1) & -FileLimits.BlockBytes;
+
+    public static void Write(TreeChange change, Span<byte> to)
+    {
+        BinaryPrimitives.WriteUInt16LittleEndian(to, (ushort)change.Key.Length);
+        BinaryPrimitives.WriteUInt16LittleEndian(to[2..], (ushort?)change.Value?.Length ?? Removal);
+        change.Key.CopyTo(to[LengthsBytes..]);
+        change.Value.CopyTo(to[(LengthsBytes + change.Key.Length)..]);
+    }
+
+    /// <summary>Fills in the header.</summary>
+    /// <param name="batch">Header and changes, without padding.</param>
+    /// <param name="salt">The share's salt.</param>
+    /// <param name="place">Where the batch begins.</param>
+    /// <returns>Where the next batch begins.</returns>
+    public static LogPlace Seal(Span<byte> batch, ulong salt, LogPlace place)
+    {
+        BinaryPrimitives.WriteInt32LittleEndian(batch[4..], batch.Length - HeaderBytes);
+        BinaryPrimitives.WriteUInt64LittleEndian(batch[8..], salt);
+        BinaryPrimitives.WriteInt64LittleEndian(batch[16..], place.Position);
+        BinaryPrimitives.WriteUInt32LittleEndian(batch[24..], place.Predecessor);
+        uint checksum = Crc32C.Compute(batch[4..]);
+        BinaryPrimitives.WriteUInt32LittleEndian(batch, checksum);
+        return new(place.Position + Pad(batch.Length), checksum);
+    }
+
+    /// <summary>The bytes of header and changes, if a block begins a batch that was written for a position; else 0.
+    /// </summary>
+    public static int LengthAt(ReadOnlySpan<byte> block, ulong salt, long position) =>
+        BinaryPrimitives.ReadUInt64LittleEndian(block[8..]) == salt
+        && BinaryPrimitives.ReadInt64LittleEndian(block[16..]) == position
+        && BinaryPrimitives.ReadInt32LittleEndian(block[4..]) is > 0 and <= MostBytes - HeaderBytes and var bytes
+            ? HeaderBytes + bytes
+            : 0;
+
+    /// <summary>Reads a batch's changes, and moves a place on to the next batch.</summary>
+    /// <returns>False if the batch is torn, or does not follow its predecessor.</returns>
+    /// <exception cref="ShareDamagedException">The batch is whole, but malformed.</exception>
+    public static bool TryRead(ReadOnlySpan<byte> batch, ref LogPlace place, List<TreeChange> changes)
+    {
+        uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(batch);
+        if (
+            checksum != Crc32C.Compute(batch[4..])
+            || BinaryPrimitives.ReadUInt32LittleEndian(batch[24..]) != place.Predecessor
+        )
+        {
+            return false;
+        }
+
+        var found = new List<TreeChange>();
+        for (ReadOnlySpan<byte> rest = batch[HeaderBytes..]; !rest.IsEmpty; rest = rest[BytesOf(found[^1])..])
+        {
+            found.Add(
+                TryReadChange(rest) ?? throw new ShareDamagedException($"the log is malformed at {place.Position}")
+            );
+        }
+
+        changes.AddRange(found);
+        place = new(place.Position + Pad(batch.Length), checksum);
+        return true;
+    }
+
+    private static TreeChange? TryReadChange(ReadOnlySpan<byte> from)
+    {
+        if (from.Length < LengthsBytes)
+        {
+            return null;
+        }
+
+        int keyBytes = BinaryPrimitives.ReadUInt16LittleEndian(from);
+        int stored = BinaryPrimitives.ReadUInt16LittleEndian(from[2..]);
+        int valueBytes = stored == Removal ? 0 : stored;
+        from = from[LengthsBytes..];
+        return TreePage.IsValidEntry(keyBytes, valueBytes) && keyBytes + valueBytes <= from.Length
+            ? new(from[..keyBytes].ToArray(), stored == Removal ? null : from.Slice(keyBytes, valueBytes).ToArray())
+            : null;
+    }
+}

@@ -1,0 +1,136 @@
+namespace Storage.Files;
+
+/// <summary>Applies the batches that follow a checkpoint to its tree, in memory only.</summary>
+internal sealed class LogReplay(ShareDisk disk, ShareSuperblock superblock, PageTree tree, PageLoader loader)
+{
+    private const int WindowBytes = 1 << 20;
+    private const int ChangesAtOnce = 512;
+
+    // A file system lets its writers wait long before this. A forged log must not fill the gateway's memory.
+    private const int MostDirtyPages = 16 * Checkpoints.MostPagesBetween;
+
+    private readonly int _ringBytes = superblock.Layout.RingBytes;
+    private readonly byte[] _window = new byte[WindowBytes];
+    private readonly List<TreeChange> _changes = [];
+    private long _windowStart;
+    private long _windowEnd;
+
+    /// <summary>Replays the log, and returns where its next batch goes.</summary>
+    /// <exception cref="ShareDamagedException">The log or a page is damaged. All before the damage is applied.
+    /// </exception>
+    public async ValueTask<LogPlace> RunAsync()
+    {
+        LogPlace place = superblock.Log;
+        try
+        {
+            while (await FindBatchAsync(place.Position) is { IsEmpty: false } batch)
+            {
+                if (
+                    place.Position + batch.Length - superblock.Log.Position > _ringBytes
+                    || !LogBatch.TryRead(batch.Span, ref place, _changes)
+                )
+                {
+                    break;
+                }
+
+                await (_changes.Count >= ChangesAtOnce ? ApplyAsync() : default);
+            }
+        }
+        finally
+        {
+            await ApplyAsync();
+        }
+
+        await ExpectEndAsync(place.Position);
+        return place;
+    }
+
+    private async ValueTask<ReadOnlyMemory<byte>> FindBatchAsync(long position)
+    {
+        int length = LogBatch.LengthAt(
+            (await ReadAsync(position, FileLimits.BlockBytes)).Span,
+            superblock.Salt,
+            position
+        );
+        return length == 0 ? default : await ReadAsync(position, length);
+
+        async ValueTask<ReadOnlyMemory<byte>> ReadAsync(long from, int bytes) =>
+            await TryReadAsync(from, bytes) ?? throw new ShareDamagedException($"the log is lost at {from}");
+    }
+
+    // A batch is written only after its predecessor is durable. So a later batch proves that this is no torn end.
+    private async ValueTask ExpectEndAsync(long end)
+    {
+        for (long position = end + FileLimits.BlockBytes; position <= end + (2 * LogBatch.MostBytes); )
+        {
+            if (
+                await TryReadAsync(position, FileLimits.BlockBytes) is { } block
+                && LogBatch.LengthAt(block.Span, superblock.Salt, position) > 0
+            )
+            {
+                throw new ShareDamagedException($"the log is damaged at {end}, and goes on at {position}");
+            }
+
+            position += FileLimits.BlockBytes;
+        }
+    }
+
+    // A lost block in a part of the ring that is not in use spoils a whole window, but must not stop the replay.
+    private async ValueTask<ReadOnlyMemory<byte>?> TryReadAsync(long position, int bytes) =>
+        (position >= _windowStart && position + bytes <= _windowEnd)
+        || await TryFillAsync(position, WindowBytes)
+        || await TryFillAsync(position, LogBatch.Pad(bytes))
+            ? _window.AsMemory((int)(position - _windowStart), bytes)
+            : (ReadOnlyMemory<byte>?)null;
+
+    private async ValueTask<bool> TryFillAsync(long position, int bytes)
+    {
+        long offset = position % _ringBytes;
+        int first = (int)Math.Min(bytes, _ringBytes - offset);
+        bool isRead =
+            await disk.TryReadAsync(ShareLayout.Ring + offset, _window.AsMemory(0, first))
+            && (first == bytes || await disk.TryReadAsync(ShareLayout.Ring, _window.AsMemory(first..bytes)));
+        (_windowStart, _windowEnd) = (position, position + (isRead ? bytes : 0));
+        return isRead;
+    }
+
+    private async ValueTask ApplyAsync()
+    {
+        TreeChange[] changes = [.. _changes];
+        _changes.Clear();
+        foreach (TreeChange[] some in changes.Chunk(ChangesAtOnce))
+        {
+            // The pages are read side by side, so that a failover does not wait for each of them in turn.
+            await Task.WhenAll(some.Select(change => LoadAsync(change.Key)));
+            foreach ((byte[] key, byte[]? value) in some)
+            {
+                while (!tree.Descend(key).IsLeaf)
+                {
+                    await loader.LoadAsync(tree, key);
+                }
+
+                if (value is null)
+                {
+                    tree.Delete(key, record: 0);
+                }
+                else
+                {
+                    tree.Put(key, value, record: 0);
+                }
+            }
+
+            if (tree.DirtyPages > MostDirtyPages)
+            {
+                throw new ShareDamagedException("the log changes more pages than a file system would");
+            }
+        }
+    }
+
+    private async Task LoadAsync(byte[] key)
+    {
+        for (int level = tree.Descend(key).Level; level > 0; level--)
+        {
+            await loader.LoadAsync(tree, key);
+        }
+    }
+}

@@ -1,0 +1,62 @@
+using Storage.Reactor;
+
+namespace Storage.Files;
+
+/// <summary>Reads and writes the two copies of a share's superblock.</summary>
+internal sealed class Superblocks
+{
+    private static readonly long[] s_places = [ShareLayout.FirstSuperblock, ShareLayout.SecondSuperblock];
+
+    private readonly ShareDisk _disk;
+
+    private Superblocks(ShareDisk disk, ShareSuperblock current, bool areAlike) =>
+        (_disk, Current, AreAlike) = (disk, current, areAlike);
+
+    public ShareSuperblock Current { get; private set; }
+
+    /// <summary>Both copies hold <see cref="Current"/>. Until then nothing may be overwritten that the older one needs:
+    /// if the newer one were lost, the older one would lead to a log that seems empty.</summary>
+    public bool AreAlike { get; private set; }
+
+    /// <summary>Reads the newer copy. A volume that was never written holds an empty file system.</summary>
+    /// <exception cref="ShareDamagedException">The volume holds something else, or both copies are damaged.</exception>
+    public static async ValueTask<Superblocks> ReadAsync(ShareDisk disk, Random random)
+    {
+        if (disk.Size < FileLimits.SmallestShare)
+        {
+            throw new ShareDamagedException($"its volume has only {disk.Size} bytes");
+        }
+
+        ShareSuperblock?[] copies = await Task.WhenAll(
+            s_places.Select(async place =>
+            {
+                var block = new byte[FileLimits.BlockBytes];
+                return await disk.TryReadAsync(place, block) ? ShareSuperblock.TryDecode(block) : null;
+            })
+        );
+        ShareSuperblock newest = copies.OfType<ShareSuperblock>().MaxBy(copy => copy.Generation)
+            ?? (
+                await disk.IsBlankAsync()
+                    ? new(ShareLayout.For(disk.Size, disk.ObjectBytes), (ulong)random.NextInt64())
+                    : throw new ShareDamagedException("both superblocks are damaged, or its volume holds no share")
+            );
+        return newest.Layout.FirstZone < disk.Size / newest.Layout.ZoneBytes
+            ? new Superblocks(disk, newest, Array.TrueForAll(copies, copy => copy == newest))
+            : throw new ShareDamagedException("its volume ends within the log");
+    }
+
+    /// <summary>Writes one copy after the other.</summary>
+    /// <exception cref="ShareStoppedException">A write has failed.</exception>
+    public async Task WriteAsync(ShareSuperblock next)
+    {
+        byte[] bytes = next.Encode();
+        foreach (long place in s_places)
+        {
+            BufferSegment block = ShareDisk.Rent(bytes.Length);
+            bytes.CopyTo(block.Span);
+            await _disk.WriteAsync(place, block);
+        }
+
+        (Current, AreAlike) = (next, true);
+    }
+}

@@ -1,0 +1,26 @@
+namespace Storage.Files;
+
+/// <summary>How a file system is mounted.</summary>
+/// <param name="Time">The loop's clock.</param>
+/// <param name="Random">Draws the salt of a new share.</param>
+/// <param name="Cache">Keeps pages of the tree.</param>
+public sealed record MountOptions(TimeProvider Time, Random Random, PageCache Cache)
+{
+    /// <summary>Nothing is written. The log is replayed in memory.</summary>
+    public bool IsReadOnly { get; init; }
+
+    /// <summary>Another number than at the last mount means that the share is a copy, or was rolled back. It forgets its
+    /// clients then.</summary>
+    public long Incarnation { get; init; }
+
+    /// <summary>For so long after the mount, changes are refused for lack of space. That keeps a share readable whose
+    /// last mount has stopped with <see cref="ShareStoppedException.IsOutOfRoom"/>.</summary>
+    public TimeSpan RefusesChangesFor { get; init; }
+
+    /// <summary>Hears of each damage that is met.</summary>
+    public Action<string> Damaged { get; init; } = static _ => { };
+
+    /// <summary>A read-only mount goes on without damaged pages, and without the log from its first damage on.
+    /// </summary>
+    public bool SkipsDamage { get; init; }
+}

@@ -1,0 +1,118 @@
+namespace Storage.Files;
+
+/// <summary>What a check has found.</summary>
+/// <param name="Files">The files of all kinds, directories included.</param>
+/// <param name="Directories">The directories.</param>
+/// <param name="UsedBytes">The bytes of all blocks that are taken.</param>
+/// <param name="ProblemCount">The number of problems; 0 if the share is sound.</param>
+/// <param name="Problems">The first thousand of them.</param>
+public sealed record ShareCheckReport(
+    long Files,
+    long Directories,
+    long UsedBytes,
+    long ProblemCount,
+    IReadOnlyList<string> Problems
+);
+
+/// <summary>Reads all of a share's tree, and checks that its entries agree with each other. It writes nothing.</summary>
+public static class FileSystemCheck
+{
+    /// <summary>Checks a volume that does not change meanwhile, such as a snapshot.</summary>
+    /// <param name="disk">The volume.</param>
+    /// <param name="time">The loop's clock.</param>
+    /// <param name="readsData">Reads the data of all files too, to find blocks that are lost.</param>
+    /// <param name="progress">Is told the number of files that were checked so far; may be null.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="ShareStoppedException">The volume is gone, or may no longer be read.</exception>
+    public static async Task<ShareCheckReport> RunAsync(
+        ShareDisk disk,
+        TimeProvider time,
+        bool readsData,
+        Action<long>? progress = null,
+        CancellationToken cancellation = default
+    )
+    {
+        var problems = new ProblemList();
+        try
+        {
+            using ShareFileSystem mounted = await MountDamagedAsync(disk, time, problems);
+            return await CheckAsync(mounted.Parts, readsData, problems, progress, cancellation);
+        }
+        catch (ShareDamagedException e)
+        {
+            problems.Add(e.Message);
+            return new(0, 0, 0, problems.Count, problems.First);
+        }
+    }
+
+    /// <summary>Mounts what can be read of a share.</summary>
+    /// <exception cref="ShareDamagedException">Both superblocks are damaged.</exception>
+    internal static ValueTask<ShareFileSystem> MountDamagedAsync(
+        ShareDisk disk,
+        TimeProvider time,
+        ProblemList problems
+    ) =>
+        ShareFileSystem.MountAsync(
+            disk,
+            new MountOptions(time, new Random(0), new PageCache())
+            {
+                IsReadOnly = true,
+                SkipsDamage = true,
+                Damaged = problems.Add,
+            }
+        );
+
+    private static async Task<ShareCheckReport> CheckAsync(
+        FileSystemParts parts,
+        bool readsData,
+        ProblemList problems,
+        Action<long>? progress,
+        CancellationToken cancellation
+    )
+    {
+        MetadataStore store = parts.Store;
+        var blocks = new BlockCheck(parts, problems);
+        var files = new FileCheck(problems);
+        await foreach ((byte[] key, byte[]? value) in store.ScanAsync([]))
+        {
+            cancellation.ThrowIfCancellationRequested();
+            try
+            {
+                if (TreeKeys.KindOf(key) == KeyKind.Extent)
+                {
+                    var extent = FileExtent.Decode(new TreeEntry(key, value), store.Layout, store.Disk.Size);
+                    blocks.Use(extent.Run);
+                    files.Add(TreeKeys.OwnerOf(key), extent);
+                    if (readsData && !await store.Disk.TryReadAsync(extent.Run.Offset, new byte[extent.ValidBytes]))
+                    {
+                        problems.Add(
+                            $"file {TreeKeys.OwnerOf(key)} has lost data between bytes {extent.Offset} and {extent.ValidEnd}"
+                        );
+                    }
+                }
+                else if (!blocks.TryAdd(new TreeEntry(key, value)))
+                {
+                    files.Add(new TreeEntry(key, value));
+                    progress?.Invoke(files.Files);
+                }
+            }
+            catch (ShareDamagedException e)
+            {
+                problems.Add(e.Message);
+            }
+        }
+
+        files.Finish();
+        long used = blocks.Finish(files.Totals);
+        try
+        {
+            await store.LoadSpaceAsync();
+        }
+        catch (ShareDamagedException e)
+        {
+            problems.Add(e.Message);
+        }
+
+        return new(files.Files, files.Directories, used * FileLimits.BlockBytes, problems.Count, problems.First);
+    }
+}

@@ -1,0 +1,284 @@
+using Storage.Invariants;
+
+namespace Storage.Files;
+
+/// <summary>Ends a transaction that needs a page which is not in memory. The transaction runs again once the page has
+/// been read, which costs far more than this exception.</summary>
+/// <param name="key">A key whose way leads through that page.</param>
+internal sealed class PageMissingException(byte[] key) : Exception
+{
+    public byte[] Key => key;
+}
+
+/// <summary>
+/// The part of a share's B+tree that is in memory. Pages are changed in memory only, and a checkpoint writes them to new
+/// places (<see cref="Freeze"/>). Nothing here waits: <see cref="PageLoader"/> brings the pages that are missing.
+/// </summary>
+/// <param name="cache">Limits the unchanged pages.</param>
+/// <param name="root">The root, as it was read.</param>
+internal sealed class PageTree(PageCache cache, TreeNode root)
+{
+    private static readonly byte[] s_noPointer = new byte[PagePointer.Bytes];
+
+    private List<long> _released = [];
+
+    public TreeNode Root { get; private set; } = root;
+
+    /// <summary>The pages that the next checkpoint has to write.</summary>
+    public int DirtyPages { get; private set; }
+
+    /// <summary>The last record of the log that has emptied a leaf. No leaf is left to remember that record.</summary>
+    public long LastDropRecord { get; private set; }
+
+    /// <summary>Follows a key as far as the pages are in memory: to its leaf, or to the branch that lacks a child.
+    /// </summary>
+    public TreeNode Descend(ReadOnlySpan<byte> key)
+    {
+        TreeNode node = Root;
+        while (!node.IsLeaf && node.Children[node.IndexFor(key)] is { } child)
+        {
+            child.WasUsed = true;
+            node = child;
+        }
+
+        return node;
+    }
+
+    /// <summary>Stores a value. The key's leaf must be in memory.</summary>
+    public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long record)
+    {
+        TreeNode leaf = Descend(key);
+        Invariant.Holds(leaf.IsLeaf && TreePage.IsValidEntry(key.Length, value.Length));
+        MarkDirty(leaf);
+        leaf.Record = record;
+        int index = leaf.Page.Find(key);
+        if (index >= 0 && leaf.Page.ValueAt(index).Length == value.Length)
+        {
+            value.CopyTo(leaf.Page.ValueAt(index));
+            return;
+        }
+
+        if (index >= 0)
+        {
+            leaf.Page.RemoveAt(index);
+        }
+
+        Insert(leaf, index >= 0 ? index : ~index, key, value, null);
+    }
+
+    /// <summary>Removes a key if it is there. Its leaf must be in memory.</summary>
+    public void Delete(ReadOnlySpan<byte> key, long record)
+    {
+        TreeNode leaf = Descend(key);
+        Invariant.Holds(leaf.IsLeaf);
+        if (leaf.Page.Find(key) is >= 0 and var index)
+        {
+            MarkDirty(leaf);
+            leaf.Record = record;
+            leaf.Page.RemoveAt(index);
+            if (leaf.Parent is not null && leaf.Page.UsedBytes < TreePage.Bytes / 4)
+            {
+                Shrink(leaf);
+            }
+        }
+    }
+
+    /// <summary>Gives each changed page a new place, and counts it as unchanged from now on.</summary>
+    /// <param name="place">Takes a node, whose children have their places by then, and says where it will lie.</param>
+    /// <returns>The first blocks of the pages that are free once these are durable.</returns>
+    public List<long> Freeze(Func<TreeNode, PagePointer> place)
+    {
+        FreezeBelow(Root, place);
+        Invariant.Holds(DirtyPages == 0);
+        (List<long> released, _released) = (_released, []);
+        return released;
+    }
+
+    /// <summary>Takes all nodes out of the cache. The tree is not used any more.</summary>
+    public void Close()
+    {
+        Forget(Root);
+        CountDirty(-DirtyPages);
+
+        void Forget(TreeNode? node)
+        {
+            if (node is not null)
+            {
+                cache.Remove(node);
+                node.IsDropped = true;
+                node.Children.ForEach(Forget);
+            }
+        }
+    }
+
+    private void FreezeBelow(TreeNode node, Func<TreeNode, PagePointer> place)
+    {
+        if (!node.IsDirty)
+        {
+            return;
+        }
+
+        for (int i = 0; i < node.Children.Count; i++)
+        {
+            if (node.Children[i] is { } child)
+            {
+                FreezeBelow(child, place);
+                child.Pointer.Write(node.Page.ValueAt(i));
+            }
+        }
+
+        (node.Pointer, node.IsDirty) = (place(node), false);
+        CountDirty(-node.Copies);
+    }
+
+    private void CountDirty(int pages)
+    {
+        DirtyPages += pages;
+        cache.DirtyPages += pages;
+    }
+
+    private void MarkDirty(TreeNode? node)
+    {
+        for (; node is { IsDirty: false }; node = node.Parent)
+        {
+            cache.Remove(node);
+            ReadOnlySpan<long> blocks = [node.Pointer.Block, node.Pointer.Copy];
+            _released.AddRange(blocks.TrimEnd(0));
+            (node.Pointer, node.IsDirty) = (default, true);
+            CountDirty(node.Copies);
+        }
+    }
+
+    private TreeNode NewNode(int level)
+    {
+        var node = new TreeNode(cache.Rent(), level);
+        MarkDirty(node);
+        return node;
+    }
+
+    private void Insert(TreeNode node, int index, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, TreeNode? child)
+    {
+        if (node.Page.HasRoomFor(key.Length, value.Length))
+        {
+            node.Page.Insert(index, key, value);
+            if (child is not null)
+            {
+                node.Children.Insert(index, child);
+                child.Parent = node;
+            }
+
+            return;
+        }
+
+        // File numbers and cookies only count up. A split at the new key leaves full pages behind them.
+        const int Half = TreePage.Bytes / 2;
+        bool goesRight = node.Page.StartOf(index) >= Half;
+        int split = index;
+        while (!goesRight && node.Page.StartOf(split + 1) <= Half)
+        {
+            split++;
+        }
+
+        TreeNode right = SplitOff(node, split);
+        Insert(goesRight ? right : node, goesRight ? 0 : index, key, value, child);
+        byte[] separator = right.Page.KeyAt(0).ToArray();
+        if (!right.IsLeaf)
+        {
+            right.Page.ClearFirstKey();
+        }
+
+        if (node.Parent is null)
+        {
+            Root = NewNode(node.Level + 1);
+            Insert(Root, 0, [], s_noPointer, node);
+        }
+
+        Insert(node.Parent!, node.IndexInParent + 1, separator, s_noPointer, right);
+    }
+
+    private TreeNode SplitOff(TreeNode node, int index)
+    {
+        TreeNode right = NewNode(node.Level);
+        right.Record = node.Record;
+        node.Page.MoveTail(index, right.Page);
+        if (!node.IsLeaf)
+        {
+            right.Children.AddRange(node.Children[index..]);
+            node.Children.RemoveRange(index, right.Children.Count);
+            right.Children.ForEach(child => child?.Parent = right);
+        }
+
+        return right;
+    }
+
+    // Only a neighbour that is in memory is merged with. Whoever removes many keys has brought the neighbours in.
+    private void Shrink(TreeNode leaf)
+    {
+        (List<TreeNode?> siblings, int index) = (leaf.Parent!.Children, leaf.IndexInParent);
+        if (leaf.Page.Count == 0)
+        {
+            LastDropRecord = leaf.Record;
+            Drop(leaf);
+        }
+        else if (!(index > 0 && TryMerge(siblings[index - 1], leaf)) && index + 1 < siblings.Count)
+        {
+            TryMerge(leaf, siblings[index + 1]);
+        }
+    }
+
+    private bool TryMerge(TreeNode? left, TreeNode? right)
+    {
+        if (
+            left is not { IsLeaf: true }
+            || right is not { IsLeaf: true }
+            || left.Page.UsedBytes + right.Page.UsedBytes > TreePage.Bytes * 3 / 4
+        )
+        {
+            return false;
+        }
+
+        MarkDirty(left);
+        left.Record = Math.Max(left.Record, right.Record);
+        right.Page.MoveTail(0, left.Page);
+        Drop(right);
+        return true;
+    }
+
+    private void Drop(TreeNode node)
+    {
+        Discard(node);
+        if (node.Parent is not { } parent)
+        {
+            Root = NewNode(level: 0);
+            return;
+        }
+
+        int index = node.IndexInParent;
+        parent.Page.RemoveAt(index);
+        parent.Children.RemoveAt(index);
+        if (parent.Page.Count == 0)
+        {
+            Drop(parent);
+        }
+        else if (index == 0)
+        {
+            parent.Page.ClearFirstKey();
+        }
+
+        // The new root has to be dirty, so that a checkpoint is due that names it.
+        while (Root.Children is [{ } only])
+        {
+            Discard(Root);
+            (Root, only.Parent) = (only, null);
+            MarkDirty(only);
+        }
+    }
+
+    private void Discard(TreeNode node)
+    {
+        MarkDirty(node);
+        CountDirty(-node.Copies);
+        node.IsDropped = true;
+        cache.Return(node.Page);
+    }
+}
