@@ -32,6 +32,7 @@ public sealed class DashboardSite
         ["/volumes"] = typeof(VolumeList),
         ["/volume"] = typeof(VolumePage),
         ["/jobs"] = typeof(JobList),
+        ["/shares"] = typeof(SharesPage),
         ["/targets"] = typeof(TargetList),
         ["/target"] = typeof(TargetPage),
         ["/protection"] = typeof(ProtectionList),

@@ -46,6 +46,15 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Exports volumes by iSCSI and NVMe/TCP.</summary>
     public TargetService Targets => field ??= new(context);
 
+    /// <summary>Creates, finds, resizes and removes shares.</summary>
+    public ShareService Shares => field ??= new(context);
+
+    /// <summary>Lists the shares of all pools.</summary>
+    public ShareListing ShareListing => field ??= new(context);
+
+    /// <summary>Says who is admitted to a share.</summary>
+    public ShareAccessService ShareAccess => field ??= new(context);
+
     /// <summary>Lists the exported volumes.</summary>
     public TargetListing TargetListing => field ??= new(context);
 

@@ -28,6 +28,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/volumes", "demo"),
         ("/volume?name=demo", "reconnect-delay"),
         ("/targets", "Export"),
+        ("/shares", "Admit"),
         ("/jobs?show=all", "Jobs"),
         ("/protection", "Last backup"),
         ("/schedules", "New schedule"),

@@ -34,6 +34,8 @@ public sealed class HealthTests
             { "NETWORK_INSECURE", "nbd on a serves plain text" },
             { "GATEWAY_DOWN", "s3.a:80 on a (10.0.0.1:80) is down since" },
             { "PORTAL_UNAVAILABLE", "nbd.a:10809: port 3260 is taken" },
+            { "SHARE_DAMAGED", "nbd.a:10809: team: a page is damaged" },
+            { "SHARE_UNSERVED", "nbd.a:10809: team: port 2049 is taken" },
             { "PATHS_CONTENDED", "nbd.a:10809 keeps handing over the lock of p/vm1, p/vm2" },
             { "FAST_DEVICE_DOWN", "(NVMe 7) on host1 holds the journals and databases of osd.1, osd.2" },
             { "PG_SHARED_DEVICE", "pool 'p' has fewer devices than copies for 4 pgs" },
@@ -436,14 +438,17 @@ public sealed class HealthTests
                 }
 
                 break;
-            case "PORTAL_UNAVAILABLE" or "PATHS_CONTENDED":
+            case "PORTAL_UNAVAILABLE" or "PATHS_CONTENDED" or "SHARE_DAMAGED" or "SHARE_UNSERVED":
                 _core.Leader.Gateways.Handle(
                     new("nbd.a:10809", "a", "10.0.0.1:10809", "")
                     {
-                        Portals =
-                            code == "PATHS_CONTENDED"
-                                ? new() { Contended = "p/vm1, p/vm2" }
-                                : new(Problem: "port 3260 is taken"),
+                        Portals = code switch
+                        {
+                            "PATHS_CONTENDED" => new() { Contended = "p/vm1, p/vm2" },
+                            "SHARE_DAMAGED" => new() { DamagedShares = "team: a page is damaged" },
+                            "SHARE_UNSERVED" => new() { UnservedShares = "team: port 2049 is taken" },
+                            _ => new(Problem: "port 3260 is taken"),
+                        },
                     },
                     1,
                     Principal.Anybody,

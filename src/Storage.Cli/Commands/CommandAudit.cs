@@ -11,7 +11,17 @@ internal static class CommandAudit
     // Each monitor whose machine is off takes two seconds of it.
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(12);
 
-    private static readonly string[] s_groups = ["volume", "target", "job", "schedule", "mirror", "s3", "lost"];
+    private static readonly string[] s_groups =
+    [
+        "volume",
+        "share",
+        "target",
+        "job",
+        "schedule",
+        "mirror",
+        "s3",
+        "lost",
+    ];
 
     // A command that is not listed counts as a change.
     private static readonly string[] s_reads =

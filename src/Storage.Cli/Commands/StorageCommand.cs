@@ -27,6 +27,7 @@ internal static class StorageCommand
         ("notify", NativeCommand.IsRunning ? null : NotifyCommands.Build),
         ("rehearse", NativeCommand.IsRunning ? null : RehearseCommand.Build),
         ("df", SpaceCommands.Build),
+        ("share", Shares.ShareCommands.Build),
         ("target", Targets.TargetCommands.Build),
         ("job", Jobs.JobCommands.Build),
         ("schedule", Jobs.ScheduleCommands.Build),

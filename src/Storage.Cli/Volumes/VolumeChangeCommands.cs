@@ -71,16 +71,7 @@ internal static class VolumeChangeCommands
     public static Verb Remove()
     {
         Argument<string> name = VolumeOutput.Name();
-        var now = new Option<bool>("--now") { Description = "Remove it for good and free its space at once." };
-        var withSnapshots = new Option<bool>("--with-snapshots")
-        {
-            Description = "Also if it has snapshots: they go into the trash with it, or with --now for good.",
-        };
-        var keep = new Option<string>("--keep")
-        {
-            Description = "How long it stays in the trash at least, such as 12h, 30d or 6mo; up to 3650d.",
-            DefaultValueFactory = _ => "7d",
-        };
+        var options = new RemovalOptions();
         return new Verb(
             "rm",
             "Removes a volume: it goes to the trash, from where 'volume trash restore' brings it back.",
@@ -89,27 +80,23 @@ internal static class VolumeChangeCommands
         )
         {
             name,
-            now,
-            withSnapshots,
-            keep,
+            options.Now,
+            options.WithSnapshots,
+            options.Keep,
         }.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveVolumeRequest
                 {
                     Volume = run.Get(name),
-                    Now = run.Get(now),
-                    WithSnapshots = run.Get(withSnapshots),
+                    Now = run.Get(options.Now),
+                    WithSnapshots = run.Get(options.WithSnapshots),
                     MustExist = true,
                 };
                 string wanted = VolumeOutput.Shown(request.Volume);
-                if (!request.Now)
+                if (options.KeepSecondsOf(run) is { } seconds)
                 {
-                    request.KeepSeconds = Durations.ParseKept(run.Get(keep)!, ServiceCalls.Warn).TotalSeconds;
-                }
-                else if (run.Has(keep))
-                {
-                    ServiceCalls.Warn("--keep has no effect beside --now, which removes the volume for good.");
+                    request.KeepSeconds = seconds;
                 }
 
                 VolumeRemovalResult result = await run.CallAsync(
@@ -117,13 +104,7 @@ internal static class VolumeChangeCommands
                     (services, caller) => services.Volumes.RemoveAsync(request, caller, cancellation),
                     cancellation
                 );
-                VolumeOutput.Say(
-                    run,
-                    result.Trashed is { } trashed
-                        ? $"volume {trashed.FullName} removed; it stays in the trash until {trashed.Expires} "
-                            + $"('storage volume trash restore {trashed.FullName}')"
-                        : $"volume {wanted} removed"
-                );
+                VolumeOutput.Say(run, RemovalOptions.Tell("volume", wanted, result));
             }
         );
     }
@@ -222,7 +203,9 @@ internal static class VolumeChangeCommands
 
     // What is left to do for those who have the volume open; nothing if nobody has.
     private static string NextAfterResize(Volume volume) =>
-        volume.Exported ? "\nIts hosts are told. NVMe hosts see the new size by themselves; iSCSI hosts need a rescan."
+        volume.IsShare ? ""
+        : volume.Exported
+            ? "\nIts hosts are told. NVMe hosts see the new size by themselves; iSCSI hosts need a rescan."
         : volume.Openers.Where(opener => opener.SnapshotId == 0).ToArray() is { Length: > 0 } openers
             ? $"""
 

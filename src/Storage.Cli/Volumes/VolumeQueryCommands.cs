@@ -86,7 +86,9 @@ internal static class VolumeQueryCommands
         foreach (Volume volume in volumes)
         {
             table.Row(
-                volume.FullName + (VolumeMessages.StateInWords(volume) is { } state ? $" ({state})" : ""),
+                volume.FullName
+                    + (volume.IsShare ? " (share)" : "")
+                    + (VolumeMessages.StateInWords(volume) is { } state ? $" ({state})" : ""),
                 Amount.Bytes(volume.Size),
                 Amount.Bytes(volume.ObjectSize),
                 volume.Created,
@@ -142,6 +144,11 @@ internal static class VolumeQueryCommands
         if (volume.Attachments.Count > 0)
         {
             yield return $"  attached to:  {AttachmentCommands.Describe(volume.Attachments)}";
+        }
+
+        if (volume.IsShare)
+        {
+            yield return "  share:        clients mount it by NFS (see 'storage share info')";
         }
 
         if (volume.Exported)

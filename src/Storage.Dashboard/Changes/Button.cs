@@ -19,6 +19,7 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
         .Concat(BackupButtons.All)
         .Concat(MirrorButtons.All)
         .Concat(TargetButtons.All)
+        .Concat(ShareButtons.All)
         .Concat(BucketButtons.All)
         .Concat(NotifyButtons.All)
         .Concat(FaultButtons.All)

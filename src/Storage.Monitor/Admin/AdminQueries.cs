@@ -89,6 +89,7 @@ internal sealed partial class AdminQueries(
             Proof = Proofs.Sum(views),
             Upgrade = UpgradeProgress.Of(map, leader.Statistics, view),
             Gateways = Gateways.GatewayAdminVerbs.Summarize(leader.Gateways),
+            Shares = (uint)ShareRecord.AllOf(Map).Count(),
         };
         reply.Quorum.Monitors.Add(view.Monitors);
         reply.Quorum.InQuorum.Add(view.InQuorum);

@@ -183,6 +183,11 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             })
             .ConfigureAwait(false);
 
+        if (isOwn && await LocalSharePorts.TrySetAsync(cluster, admin, cancellation).ConfigureAwait(false) is { } why)
+        {
+            log.Step($"shares have no ports of their own until the next start: {why}");
+        }
+
         S3Credentials keys = await CreateDemoAsync(cluster, cancellation).ConfigureAwait(false);
         await CreateOperatorAsync(cluster, admin, cancellation).ConfigureAwait(false);
         var health = new HealthReply();

@@ -129,6 +129,12 @@ groups:
         annotations:
           summary: There is damage that the cluster does not repair by itself
           description: "'storage health --detail' names the PGs and the next step."
+      - alert: StorageShareDamaged
+        expr: max by (cluster) (storage_health_check{code="SHARE_DAMAGED"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The file system of a share is damaged
+          description: "'storage health --detail' names the share, and 'storage share check' tells what is damaged."
       - alert: StorageFull
         expr: max by (cluster) (storage_health_check{code=~"OSD_FULL|POOL_FULL"}) > 0
         labels: {severity: critical}
@@ -192,7 +198,7 @@ groups:
         expr: >
           max by (cluster, code)
           (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND",
-          code!="SCHEDULE_MISSED", code!="PROTECTION_LAPSED", code!="DATA_LOST",
+          code!="SCHEDULE_MISSED", code!="PROTECTION_LAPSED", code!="DATA_LOST", code!="SHARE_DAMAGED",
           code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST|OSD_DISK_(FAILING|HUNG|SLOW)|OSD_DATABASE_(LOW|FULL)"}) > 0
         for: 5m
         labels: {severity: warning}

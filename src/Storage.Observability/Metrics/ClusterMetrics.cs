@@ -42,6 +42,7 @@ public static class ClusterMetrics
             Write(page, gateway);
         }
 
+        page.Gauge("storage_shares", "Shares that block gateways are told to serve").Add(status.Shares);
         page.Gauge("storage_cluster_size_bytes", "Disks of the OSDs that are up").Add(status.Usage.TotalBytes);
         page.Gauge("storage_cluster_used_bytes", "All copies and shards").Add(status.Usage.UsedBytes);
         page.Gauge("storage_cluster_available_bytes", "Room for copies until disks are full")

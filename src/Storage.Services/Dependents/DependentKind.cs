@@ -36,6 +36,9 @@ internal enum DependentKind
 
     /// <summary>A login at the dashboard, or a session of STS.</summary>
     Session,
+
+    /// <summary>The port and the rules of a share, which stand in the cluster map.</summary>
+    Share,
 }
 
 /// <summary>What a change does to something that depends on its subject.</summary>

@@ -18,10 +18,12 @@ internal sealed class ExistingVolume(ServiceContext context, VolumeInfo info)
         CreateVolumeRequest request,
         int objectOrder,
         Caller caller,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        bool isShare = false
     )
     {
         ExpectReady();
+        Expect(info.IsShare == isShare, $", and is {(isShare ? "no" : "a")} share: choose another name.");
         bool isEncrypted = info.DataOffset > 0;
         Expect(
             isEncrypted || !request.HasPassphrase,

@@ -19,6 +19,7 @@ public static class VolumeMessages
             Uuid = info.Id.Length == 0 ? "" : info.Uuid.ToString(),
             Size = info.UsableSize,
             Encrypted = info.DataOffset > 0,
+            IsShare = info.IsShare,
             ObjectSize = info.ObjectSize,
             Created = Times.Text(info.CreatedUnixMilliseconds),
             Removing = info.IsRemoving,

@@ -33,6 +33,7 @@ public sealed class ShareCreation(VolumeStore store)
     {
         CheckSize(size);
         VolumeGuards.RefuseSnapshot(name);
+        await store.Guards.ExpectLevelAsync(FormatLevel.Shares, cancellation);
         await store.Mirrors.EndRemovalAsync(name, cancellation);
         if (await store.GetAsync(name, cancellation).OrNullAsync() is { IsShare: true, Maker.CopyOf: null } unfinished)
         {

@@ -34,8 +34,18 @@ public sealed class VolumeShares(VolumeStore store)
         int port,
         Func<IReadOnlyList<ShareRule>, IReadOnlyList<ShareRule>> change,
         CancellationToken cancellation
-    ) =>
-        (
+    )
+    {
+        // Who may write a whole pool can give a header the UUID of another's volume, and would get that one's port.
+        if ((await store.Lookup.FindAsync(volume.Uuid, cancellation))?.Info.Place != volume.Place)
+        {
+            throw new VolumeException(
+                VolumeProblem.Conflict,
+                $"the UUID of share {volume.Name} does not lead to it: if it was just moved or removed, try again"
+            );
+        }
+
+        return (
             await ChangeAsync(
                 volume,
                 before => new ShareRecord(
@@ -49,6 +59,7 @@ public sealed class VolumeShares(VolumeStore store)
                 cancellation
             )
         )!;
+    }
 
     /// <summary>Has gateways stop or resume serving a share, which keeps its port and rules. It does nothing to other
     /// volumes.</summary>

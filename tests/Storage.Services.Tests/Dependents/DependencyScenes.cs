@@ -98,6 +98,7 @@ internal sealed class DependencyScenes(DependencyWorld world, ChangeKind change)
             (Kind.Key, Ends, RemoveBlockTarget) => ANewExportHasNewSecretsAsync(),
             (Kind.Key, Ends, RemoveS3User) => ANewS3UserHasNoKeyAsync(),
             (Kind.Session, Ends, RemoveS3Key) => ASessionEndsWithItsKeyAsync(),
+            (Kind.Share, _, _) => ASharesPortAndRulesAreItsOwnAsync(fate),
             _ => throw new InvalidOperationException($"write the scene in which {kind} {fate} at {change}"),
         };
 
@@ -133,6 +134,36 @@ internal sealed class DependencyScenes(DependencyWorld world, ChangeKind change)
         {
             await world.Store.Namespaces.RemoveNamespaceAsync("pool", "acme");
         }
+    }
+
+    private async Task ASharesPortAndRulesAreItsOwnAsync(DependentFate fate)
+    {
+        await world.RemoveAsync(Vm);
+        var create = new CreateShareRequest
+        {
+            Volume = Vm,
+            Size = ShareCreation.SmallestSize,
+            Rules = { new ShareAccess { Network = "10.0.0.0/24" } },
+        };
+        Share before = await Services.Shares.CreateAsync(create, world.Tenant, default);
+        var uuid = Guid.Parse(before.Uuid);
+        await PrepareAsync();
+        await ChangeAsync();
+        if (fate == Follows)
+        {
+            Share after = await Services.Shares.GetAsync(new() { Volume = VmAfter }, Caller.Self, default);
+            Assert.Equal(("served", before.Port, before.Rules), (after.State, after.Port, after.Rules));
+            Assert.NotNull(await world.Store.Shares.FindAsync(ShareRecord.Find(world.Monitor.Map, uuid)!, default));
+            return;
+        }
+
+        Assert.Empty(ShareRecord.AllOf(world.Monitor.Map));
+        if (change == RemovePool)
+        {
+            await world.AdminAsync("PoolTrashPurge", new Admin.PoolTrashPurgeRequest { Pool = "pool" });
+        }
+
+        Assert.Equal(fate == Stays, ShareRecord.FindStored(world.Monitor.Map, uuid) is not null);
     }
 
     private async Task APoolOfTheSameNameRefusesAsync()

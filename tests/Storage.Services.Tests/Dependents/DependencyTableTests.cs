@@ -14,29 +14,29 @@ public sealed partial class DependencyTableTests
     // A row for each change, and a column for each DependentKind, in the order of that enum. The letters are those of
     // DependentFate: Refuses, Follows, Ends, Stays. A dot says that the change does nothing to that kind.
     private const string Grid = """
-                           Poo Tie Nsp Vol Tra Clo Par Sna Gro Sch Job BlT BaT Mir Bac Buc Ide Key Ses
-        RemovePool         .   E   E   E   E   RS  F   E   RS  RS  S   E   RFE RE  S   R   E   .   .
-        RenamePool         .   F   F   F   F   F   .   .   F   F   .   F   F   R   S   F   F   .   .
-        RestorePool        R   .   .   F   .   .   F   .   F   F   .   .   .   .   F   .   F   .   .
-        RemoveTier         R   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .
-        CreateNamespace    .   .   .   .   R   .   R   .   .   .   .   .   .   .   .   .   .   .   .
-        RemoveNamespace    .   .   .   R   R   .   R   .   RE  RE  RE  .   E   .   S   .   E   .   .
-        TrashVolume        .   .   .   .   .   F   .   R   S   S   E   R   .   R   S   .   .   .   .
-        DestroyVolume      .   .   .   .   .   F   E   R   S   S   E   R   .   R   S   .   .   .   .
-        PurgeVolume        .   .   .   .   .   F   E   E   .   E   .   .   .   .   .   .   .   .   .
-        RenameVolume       .   .   .   R   .   F   .   F   F   FS  F   F   .   R   S   .   .   .   .
-        MoveVolume         .   .   .   .   .   R   .   R   F   F   .   F   .   R   S   .   .   .   .
-        RestoreFromTrash   .   .   .   R   .   .   .   F   F   F   .   .   .   .   .   .   .   .   .
-        RestoreBackup      .   .   .   R   .   .   .   .   FS  FS  .   .   .   .   .   .   .   .   .
-        RemoveSnapshot     .   .   .   .   .   F   .   .   S   .   .   R   .   R   .   .   .   .   .
-        RemoveGroup        .   .   .   .   .   .   .   S   .   RE  .   .   .   R   .   .   .   .   .
-        RemoveSchedule     .   .   .   .   .   .   .   S   .   .   .   .   .   .   S   .   .   .   .
-        RemoveBlockTarget  .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   E   .
-        RemoveBackupTarget .   .   .   .   .   .   .   .   .   R   R   .   .   .   S   .   .   .   .
-        RemovePeer         .   .   .   .   .   .   .   .   .   .   .   .   .   S   .   .   .   .   .
-        RemoveS3User       .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   R   .   E   .
-        RemoveS3Key        .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   E
-        RemoveIdentity     .   .   .   .   .   .   .   .   .   S   E   E   .   .   .   .   .   E   E
+                           Poo Tie Nsp Vol Tra Clo Par Sna Gro Sch Job BlT BaT Mir Bac Buc Ide Key Ses Sha
+        RemovePool         .   E   E   E   E   RS  F   E   RS  RS  S   E   RFE RE  S   R   E   .   .   E
+        RenamePool         .   F   F   F   F   F   .   .   F   F   .   F   F   R   S   F   F   .   .   F
+        RestorePool        R   .   .   F   .   .   F   .   F   F   .   .   .   .   F   .   F   .   .   F
+        RemoveTier         R   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .
+        CreateNamespace    .   .   .   .   R   .   R   .   .   .   .   .   .   .   .   .   .   .   .   .
+        RemoveNamespace    .   .   .   R   R   .   R   .   RE  RE  RE  .   E   .   S   .   E   .   .   .
+        TrashVolume        .   .   .   .   .   F   .   R   S   S   E   R   .   R   S   .   .   .   .   S
+        DestroyVolume      .   .   .   .   .   F   E   R   S   S   E   R   .   R   S   .   .   .   .   E
+        PurgeVolume        .   .   .   .   .   F   E   E   .   E   .   .   .   .   .   .   .   .   .   E
+        RenameVolume       .   .   .   R   .   F   .   F   F   FS  F   F   .   R   S   .   .   .   .   F
+        MoveVolume         .   .   .   .   .   R   .   R   F   F   .   F   .   R   S   .   .   .   .   F
+        RestoreFromTrash   .   .   .   R   .   .   .   F   F   F   .   .   .   .   .   .   .   .   .   F
+        RestoreBackup      .   .   .   R   .   .   .   .   FS  FS  .   .   .   .   .   .   .   .   .   .
+        RemoveSnapshot     .   .   .   .   .   F   .   .   S   .   .   R   .   R   .   .   .   .   .   .
+        RemoveGroup        .   .   .   .   .   .   .   S   .   RE  .   .   .   R   .   .   .   .   .   .
+        RemoveSchedule     .   .   .   .   .   .   .   S   .   .   .   .   .   .   S   .   .   .   .   .
+        RemoveBlockTarget  .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   E   .   .
+        RemoveBackupTarget .   .   .   .   .   .   .   .   .   R   R   .   .   .   S   .   .   .   .   .
+        RemovePeer         .   .   .   .   .   .   .   .   .   .   .   .   .   S   .   .   .   .   .   .
+        RemoveS3User       .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   R   .   E   .   .
+        RemoveS3Key        .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   E   .
+        RemoveIdentity     .   .   .   .   .   .   .   .   .   S   E   E   .   .   .   .   .   E   E   .
         """;
 
     // Each method of the APIs whose name says that it removes, renames, moves or restores, with its row. Those without
@@ -48,6 +48,7 @@ public sealed partial class DependencyTableTests
         ["PoolTierDrain"] = RemoveTier,
         ["RemoveNamespace"] = RemoveNamespace,
         ["RemoveVolume"] = TrashVolume,
+        ["RemoveShare"] = TrashVolume,
         ["PurgeFromTrash"] = PurgeVolume,
         ["PurgeExpiredTrash"] = PurgeVolume,
         ["RenameVolume"] = RenameVolume,

@@ -523,8 +523,28 @@ internal sealed class DependencyWorld : IDisposable
     }
 
     // Namespaces get no tags here: TenantWorld has those.
-    private sealed class Monitors(DependencyWorld world, IVolumeAuthority plain) : IVolumeAuthority, ITenantAuthority
+    private sealed class Monitors(DependencyWorld world, IVolumeAuthority plain)
+        : IVolumeAuthority,
+            ITenantAuthority,
+            IShareAuthority
     {
+        public async ValueTask<Epoch> SetShareAsync(
+            Guid volume,
+            ShareRecord? before,
+            ShareRecord? after,
+            CancellationToken cancellation
+        )
+        {
+            var request = new Admin.ShareSetRequest
+            {
+                Volume = volume.ToString(),
+                Expected = before?.Encode() ?? "",
+                Record = after?.Encode() ?? "",
+            };
+            await world.AdminAsync("ShareSet", request);
+            return world.Monitor.Map.Epoch;
+        }
+
         public ValueTask<ulong> CreateAsync(long pool, ulong request, CancellationToken cancellation) =>
             plain.CreateAsync(pool, request, cancellation);
 

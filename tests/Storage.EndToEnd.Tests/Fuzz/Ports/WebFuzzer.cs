@@ -13,7 +13,7 @@ internal sealed class WebFuzzer(FuzzedCluster cluster, string invitation) : IFuz
     private const string Pages =
         "/ /machines /osd /pgs /pg /volumes /volume /buckets /bucket /users /s3-users /settings /log /alerts /faults "
         + "/pool /pools /osds /backups /mirrors /usage /rehearse "
-        + "/targets /target /jobs /protection /schedules /api "
+        + "/shares /targets /target /jobs /protection /schedules /api "
         + "/site.css /site.js /icon.svg /login /object";
 
     // Names, each with its usual values.

@@ -1,0 +1,152 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Cli.Volumes;
+using Storage.Contracts;
+using Storage.Services;
+using VolumeName = Storage.Block.VolumeName;
+
+namespace Storage.Cli.Shares;
+
+/// <summary><c>storage share</c>, with its verbs <c>create</c>, <c>resize</c> and <c>rm</c>.</summary>
+internal static class ShareCommands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "share",
+            "Shared folders, which several machines mount by NFS. Snapshots, backups and limits are those of volumes.",
+            Create(),
+            ShareQueryCommands.List(),
+            ShareQueryCommands.Info(),
+            ShareAccessCommands.Allow(),
+            ShareAccessCommands.Deny(),
+            Resize(),
+            Remove()
+        );
+
+    public static Argument<string> Name() =>
+        new("SHARE")
+        {
+            Description = "NAME, POOL/NAME for another pool than 'volumes', POOL/NAMESPACE/NAME, or id:UUID.",
+        };
+
+    private static Verb Create()
+    {
+        Argument<string> name = Name();
+        var size = new Option<string>("--size", "-s")
+        {
+            Description = "Its size, as in 100G; 32MiB to 1PiB. It can grow later, but not shrink.",
+            Required = true,
+        };
+        var allow = new Option<string[]>("--allow")
+        {
+            Description = "Networks or addresses that are admitted, separated by commas; may be repeated.",
+            HelpName = "NETWORK",
+        };
+        return new Verb(
+            "create",
+            "Creates an empty share, and prints the line that mounts it.",
+            "storage share create team --size 1TiB --allow 10.0.0.0/24",
+            "storage share create isos --size 100G --allow 10.0.0.7,10.0.0.8 --no-root-squash --port 2049"
+        )
+        {
+            name,
+            size,
+            allow,
+            ShareAccessCommands.ReadOnly,
+            ShareAccessCommands.NoRootSquash,
+            ShareAccessCommands.Port,
+            PassphraseOptions.Encrypt,
+            PassphraseOptions.KeyFile,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new CreateShareRequest
+                {
+                    Volume = run.Get(name),
+                    Size = VolumeSizes.Parse(run.Get(size)!, ServiceCalls.Warn),
+                    Rules = { ShareAccessCommands.RulesOf(run, run.Get(allow) ?? []) },
+                    Port = run.Get(ShareAccessCommands.Port),
+                };
+                if (PassphraseOptions.ForNewVolume(run, VolumeName.Parse(request.Volume)) is { } passphrase)
+                {
+                    request.Passphrase = passphrase;
+                }
+
+                Share share = await run.CallAsync(
+                    (services, caller) => services.Shares.CreateAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(share, ShareMessages.Tell(share));
+            }
+        );
+    }
+
+    private static Verb Resize()
+    {
+        Argument<string> name = Name();
+        var size = new Argument<string>("SIZE") { Description = "The new size, as in 2TiB." };
+        return new Verb("resize", "Makes a share larger, also while it is mounted.", "storage share resize team 2TiB")
+        {
+            name,
+            size,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new ResizeShareRequest
+                {
+                    Volume = run.Get(name),
+                    Size = VolumeSizes.Parse(run.Get(size), ServiceCalls.Warn),
+                };
+                Share share = await run.CallAsync(
+                    (services, caller) => services.Shares.ResizeAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(share, $"share {share.FullName} has {Amount.Bytes(share.Size)}");
+            }
+        );
+    }
+
+    private static Verb Remove()
+    {
+        Argument<string> name = Name();
+        var options = new RemovalOptions();
+        var force = new Option<bool>("--force") { Description = "Also while clients use it; their mounts hang then." };
+        return new Verb(
+            "rm",
+            "Removes a share: it goes to the trash, from where 'volume trash restore' brings it back.",
+            "storage share rm team",
+            "storage share rm team --now"
+        )
+        {
+            name,
+            options.Now,
+            options.WithSnapshots,
+            options.Keep,
+            force,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string wanted = VolumeOutput.Shown(run.Get(name));
+                var request = new RemoveShareRequest
+                {
+                    Volume = run.Get(name),
+                    Now = run.Get(options.Now),
+                    WithSnapshots = run.Get(options.WithSnapshots),
+                    Force = run.Get(force),
+                    MustExist = true,
+                };
+                if (options.KeepSecondsOf(run) is { } seconds)
+                {
+                    request.KeepSeconds = seconds;
+                }
+
+                VolumeRemovalResult result = await run.CallAsync(
+                    $"removing {wanted}",
+                    (services, caller) => services.Shares.RemoveAsync(request, caller, cancellation),
+                    cancellation
+                );
+                VolumeOutput.Say(run, RemovalOptions.Tell("share", wanted, result));
+            }
+        );
+    }
+}

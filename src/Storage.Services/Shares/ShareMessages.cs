@@ -1,0 +1,129 @@
+using System.Globalization;
+using System.Net;
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Contracts;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>Describes shares, and writes the lines that mount them.</summary>
+public static class ShareMessages
+{
+    /// <summary>A rule in words, as in <c>10.0.0.0/24 (read-only)</c>.</summary>
+    public static string InWords(ShareAccess rule) =>
+        rule switch
+        {
+            { ReadOnly: true, NoRootSquash: true } => $"{rule.Network} (read-only, root not squashed)",
+            { ReadOnly: true } => $"{rule.Network} (read-only)",
+            { NoRootSquash: true } => $"{rule.Network} (root not squashed)",
+            _ => rule.Network,
+        };
+
+    /// <summary>Whom a share admits, in words.</summary>
+    public static string AdmittedTo(Share share) =>
+        string.Join(", ", share.Rules.Select(InWords).DefaultIfEmpty("nobody"));
+
+    /// <summary>What a command says of a share that it has made or changed: its size and rules, and how to mount it or
+    /// why nobody can.</summary>
+    public static string Tell(Share share) =>
+        $"share {share.FullName} has {Amount.Bytes(share.Size)}"
+        + (share.Rules.Count > 0 ? $", and admits {AdmittedTo(share)}" : "")
+        + (share.Notice.Length > 0 ? $"\n{share.Notice}" : "")
+        + (share.Mount.Length > 0 ? $"\nmount it on an empty folder with:\n  {share.Mount}" : "");
+
+    /// <summary>A share's record; null if it has none of its own.</summary>
+    internal static ShareRecord? RecordOf(ClusterMap map, VolumeInfo info) =>
+        ShareRecord.FindStored(map, info.Uuid) is { } record && VolumeShares.IsRecordOf(record, info) ? record : null;
+
+    internal static async Task<Share> DescribeAsync(VolumeStore store, VolumeInfo info, CancellationToken cancellation)
+    {
+        ClusterMap map = store.Client.Map!;
+        ShareRecord? record = RecordOf(map, info);
+        Contracts.Volume volume = VolumeMessages.Describe(info);
+        var share = new Share
+        {
+            Name = volume.Name,
+            Pool = volume.Pool,
+            FullName = volume.FullName,
+            Uuid = volume.Uuid,
+            Size = volume.Size,
+            Encrypted = volume.Encrypted,
+            Created = volume.Created,
+            State =
+                volume.State != "ready" ? volume.State
+                : volume.MirrorCopy ? "mirror_copy"
+                : record is null ? "no_port"
+                : record.IsPaused ? "paused"
+                : "served",
+            Port = record?.Port ?? 0,
+            Rules = { record?.Rules.Select(Describe) ?? [] },
+            Hosts = { HostsOf(map) },
+            Openers = { volume.Openers },
+        };
+        if (volume.HasNamespace)
+        {
+            share.Namespace = volume.Namespace;
+        }
+
+        if (share is { State: "served", Hosts: [var host, ..] })
+        {
+            string port = share.Port.ToString(CultureInfo.InvariantCulture);
+            host = host.Contains(':', StringComparison.Ordinal) ? $"[{host}]" : host;
+            string source = ShellWord.Quote($"{host}:/");
+            share.Mount = $"sudo mount -t nfs -o vers=4.2,hard,port={port} {source} /mnt/{share.Name}";
+            share.Url = $"nfs://{host}/{share.Name}?version=3&nfsport={port}&mountport={port}";
+        }
+
+        if (info.Openers.All.Count > 0)
+        {
+            share.Gateway = (await store.GetLockAsync(info.Name, cancellation).OrNullAsync())?.Holder ?? "";
+        }
+
+        share.Notice = NoticeOf(share, volume);
+        return share;
+    }
+
+    private static ShareAccess Describe(ShareRule rule) =>
+        new()
+        {
+            Network = rule.Network.ToString(),
+            ReadOnly = rule.IsReadOnly,
+            NoRootSquash = rule.AllowsRoot,
+        };
+
+    private static string NoticeOf(Share share, Contracts.Volume volume)
+    {
+        string allow = $"'storage share allow {share.FullName} NETWORK'";
+        return share.State switch
+        {
+            "no_port" => $"it has no port yet, and is not served: {allow} gives it one",
+            "paused" => $"it is not served, because its removal has begun: repeat that, or serve it again with {allow}",
+            "mirror_copy" => "it is a mirror's copy, and is not served before 'storage mirror promote'",
+            not "served" => $"it is not served, because it is {VolumeMessages.StateInWords(volume)}",
+            _ when share.Rules.Count == 0 => $"it admits nobody yet: {allow} admits hosts, as in 10.0.0.0/24",
+            _ when share.Hosts.Count == 0 => "no block gateway is up to serve it: see 'storage gateway ls'",
+            _ => "",
+        };
+    }
+
+    // A loopback address is of use only on the gateway's own machine, so it comes last.
+    private static IEnumerable<string> HostsOf(ClusterMap map) =>
+        GatewayRecord
+            .AllOf(map)
+            .Where(gateway => gateway is { Kind: "nbd", State: Cluster.GatewayState.Up })
+            .Select(HostOf)
+            .Distinct()
+            .OrderBy(host => IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));
+
+    // A gateway may listen at all addresses. Its portals then say at which one hosts reach it.
+    private static string HostOf(GatewayRecord gateway) =>
+        new[] { gateway.Portals?.Nvme, gateway.Portals?.Iscsi, gateway.Address }
+            .Select(text => IPEndPoint.TryParse(text ?? "", out IPEndPoint? endPoint) ? endPoint.Address : null)
+            .FirstOrDefault(address =>
+                address is not null && !address.Equals(IPAddress.Any) && !address.Equals(IPAddress.IPv6Any)
+            )
+            ?.ToString()
+        ?? gateway.Host;
+}

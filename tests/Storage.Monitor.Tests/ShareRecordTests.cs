@@ -1,0 +1,219 @@
+using System.Net;
+using Google.Protobuf;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Monitor.Admin;
+using Storage.Rpc.Admin;
+using Storage.Wire;
+using Xunit;
+
+namespace Storage.Monitor.Tests;
+
+/// <summary>The ports and rules of shares in the cluster map, and who may change them.</summary>
+public sealed class ShareRecordTests
+{
+    private const long Pool = 1;
+    private const long OtherPool = 2;
+    private const string Tenant = "volumes rw pool=vms namespace=acme";
+
+    private readonly CoreHarness _core = new(osds: 3, hosts: 3);
+
+    public ShareRecordTests()
+    {
+        foreach (string name in (string[])["vms", "other"])
+        {
+            Do(
+                new PoolCreateRequest
+                {
+                    Name = name,
+                    Application = "block",
+                    Confirmed = true,
+                }
+            );
+        }
+    }
+
+    [Theory]
+    [InlineData("10.0.0.7", "10.0.0.7/32")]
+    [InlineData("10.0.0.0/24", "10.0.0.0/24")]
+    [InlineData("0.0.0.0/0", "0.0.0.0/0")]
+    [InlineData("fd00::1", "fd00::1/128")]
+    [InlineData("::ffff:10.0.0.0/120", "10.0.0.0/24")]
+    [InlineData("10.0.0.7/24", null)]
+    [InlineData("10.1", null)]
+    [InlineData("010.0.0.1", null)]
+    [InlineData("10.0.0.0/33", null)]
+    [InlineData("10.0.0.0/", null)]
+    [InlineData("fe80::1%2", null)]
+    [InlineData("host", null)]
+    [InlineData("", null)]
+    public void ANetworkIsTakenOnlyIfItMeansWhatItSeemsTo(string text, string? meant) =>
+        Assert.Equal(meant, ShareRule.ParseNetwork(text)?.ToString());
+
+    [Fact]
+    public void TheLongestPrefixDecidesAndMappedAddressesCountAsIPv4()
+    {
+        ShareRule wide = Rule("10.0.0.0/8"),
+            narrow = Rule("10.1.0.0/16") with { IsReadOnly = true, AllowsRoot = true },
+            six = Rule("::/0");
+        ShareRecord record = Serve(Record(1) with { Rules = [wide, narrow, six] });
+        Assert.Equal(narrow, record.RuleFor(IPAddress.Parse("10.1.2.3")));
+        Assert.Equal(wide, record.RuleFor(IPAddress.Parse("::ffff:10.2.2.3")));
+        Assert.Equal(six, record.RuleFor(IPAddress.Parse("fd00::1")));
+        Assert.Null(record.RuleFor(IPAddress.Parse("::ffff:11.0.0.1")));
+        Assert.Null(record.RuleFor(IPAddress.Parse("11.0.0.1")));
+    }
+
+    [Fact]
+    public void EachShareGetsTheLowestPortThatNoShareAndNoDaemonHas()
+    {
+        _core.Leader.Gateways.Handle(new("nbd.a:20491", "a", "10.0.0.1:20491", ""), 1, Principal.Anybody, _core.Now);
+        _core.Pass(1, 0, 1, 2);
+        ShareRecord first = Serve(Record(1));
+        Assert.Equal([20490, 20492], new[] { first.Port, Serve(Record(2)).Port });
+        Assert.Equal(RefusalReason.NotAllowedNow, Refuse(Set(null, Record(3) with { Port = 20491 })));
+        Assert.Equal(RefusalReason.NotAllowedNow, Refuse(Set(null, Record(3) with { Port = 20492 })));
+        Assert.Equal(2049, Serve(Record(3) with { Port = 2049 }).Port);
+        Do(Set(first, null));
+        Assert.Equal(20490, Serve(Record(4)).Port);
+        Do(
+            new ConfigSetRequest
+            {
+                Section = "global",
+                Key = "share_last_port",
+                Value = "20492",
+            }
+        );
+        Assert.Equal(RefusalReason.LimitReached, Refuse(Set(null, Record(5))));
+        Assert.Throws<RefusedException>(() => Refuse(Set(null, Record(5) with { Port = 111 })));
+    }
+
+    [Fact]
+    public void ARequestThatHasNotSeenTheNewestRecordChangesNothing()
+    {
+        ShareRecord first = Serve(Record(1));
+        ShareRecord second = first with { Rules = [Rule("10.0.0.1")] };
+        Do(Set(first, second));
+        Do(Set(first, first with { Rules = [Rule("10.0.0.2")] }));
+        Do(Set(null, Record(1)));
+        Do(Set(first, null));
+        Assert.Equal([second], ShareRecord.AllOf(_core.Map));
+    }
+
+    [Fact]
+    public void ATenantSharesOnlyItsOwnVolumesAndChoosesNoPort()
+    {
+        ShareRecord own = Record(VolumeIn("acme")),
+            other = Record(VolumeIn("rival"));
+        Assert.True(May(Tenant, null, own));
+        Assert.False(May(Tenant, null, own with { Port = 2049 }));
+        Assert.False(May(Tenant, null, other));
+        Assert.False(May(Tenant, null, other with { Place = own.Place }));
+        Assert.False(May(Tenant, null, own with { Place = other.Place }));
+        Assert.False(May("volumes r pool=vms namespace=acme", null, own));
+        (own, other) = (Serve(own), Serve(other));
+        Assert.True(May(Tenant, own, own with { IsPaused = true }));
+        Assert.True(May(Tenant, own, null));
+        Assert.False(May(Tenant, other, null));
+        Do(new VolumeReleaseRequest { PoolId = Pool, Volume = own.Place.Id });
+        Assert.False(May(Tenant, own, null));
+    }
+
+    [Fact]
+    public void ATenantHasALimitOfShares()
+    {
+        ulong volume = VolumeIn("acme");
+        _core.Change(draft =>
+        {
+            for (uint i = 1; i <= ShareRecord.MostOfTenant; i++)
+            {
+                ShareRecord record = Record(volume + i) with { Port = 3000 + (int)i };
+                draft.SetConfiguration(ShareRecord.KeyOf(record.Volume), record.Encode());
+            }
+        });
+        Assert.False(May(Tenant, null, Record(volume)));
+        Assert.True(May("volumes rw pool=vms", null, Record(volume)));
+        ShareRecord present = ShareRecord.AllOf(_core.Map).First();
+        Assert.True(May(Tenant, present, present with { Rules = [Rule("10.0.0.1")] }));
+    }
+
+    [Fact]
+    public void ARecordNeedsTheRightToTheDataInEachPoolThatItNames()
+    {
+        ShareRecord moved = Record(1) with { Place = (OtherPool, 7) };
+        Assert.True(May("volumes rw pool=vms", null, Record(1) with { Port = 2049 }));
+        Assert.False(May("cluster rw", null, Record(1)));
+        Assert.False(May("volumes rw pool=other", null, moved));
+        Assert.False(May("volumes rw pool=vms", null, moved));
+        Assert.True(May("volumes rw", null, moved));
+        Assert.True(May("volumes rw pool=other", moved, null));
+        Assert.False(May("volumes rw pool=vms", moved, null));
+    }
+
+    [Fact]
+    public void NoShareIsServedWhileOlderGatewaysMayRun() =>
+        Assert.Equal(
+            RefusalReason.NotAllowedNow,
+            new CoreHarness(level: FormatLevel.Gateways).Admin("ShareSet", Set(null, Record(1))).Refusal.Reason
+        );
+
+    [Fact]
+    public void AGatewaysReportOfSharesIsCutAndSurvivesItsEncoding()
+    {
+        var writer = new WireWriter();
+        var portals = new GatewayPortals { UnservedShares = new string('x', 5000) };
+        new GatewayReport("nbd.a:1", "a", "10.0.0.1:1", "") { Portals = portals }.Encode(writer);
+        Assert.Equal(
+            portals with
+            {
+                UnservedShares = new string('x', GatewayRecord.LongestText),
+            },
+            GatewayReport.Decode(writer.ToArray()).Portals
+        );
+    }
+
+    private static ShareRule Rule(string network) => new(ShareRule.ParseNetwork(network)!.Value, false, false);
+
+    private static ShareRecord Record(ulong id) =>
+        new(Guid.Parse($"{id >> 16:x12}80008000{id & 0xFFFF:x4}{Pool:x8}"), 0, []);
+
+    private static ShareSetRequest Set(ShareRecord? before, ShareRecord? after) =>
+        new()
+        {
+            Volume = (before ?? after)!.Volume.ToString(),
+            Expected = before?.Encode() ?? "",
+            Record = after?.Encode() ?? "",
+        };
+
+    private ShareRecord Serve(ShareRecord record)
+    {
+        Do(Set(null, record));
+        return ShareRecord.Find(_core.Map, record.Volume)!;
+    }
+
+    private ulong VolumeIn(string name)
+    {
+        Do(new NamespaceTagCreateRequest { PoolId = Pool, Namespace = name });
+        return ((ulong)_core.Map.Tenants.Find(Pool, name)!.Tag << 32) + 2;
+    }
+
+    private bool May(string capability, ShareRecord? before, ShareRecord? after)
+    {
+        var entity = new Entity("x", Capabilities.Parse(capability), ["key"]);
+        ClusterMap map = _core.Map.Apply(
+            new ClusterMapIncrement
+            {
+                Epoch = _core.Map.Epoch.Next,
+                Level = _core.Map.Level,
+                Security = _core.Map.Security.With(entity).ChangesSince(_core.Map.Security),
+            }
+        );
+        byte[] request = Set(before, after).ToByteArray();
+        return AdminRights.Judge(new Principal("x", "key"), map, "ShareSet", AdminVerbKind.Change, request) is null;
+    }
+
+    private RefusalReason Refuse(IMessage request) =>
+        _core.Admin(request.Descriptor.Name[..^"Request".Length], request).Refusal.Reason;
+
+    private void Do(IMessage request) => Assert.Equal(RefusalReason.None, Refuse(request));
+}
