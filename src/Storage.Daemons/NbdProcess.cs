@@ -18,7 +18,7 @@ using Storage.Volumes;
 
 namespace Storage.Daemons;
 
-/// <summary>A block gateway as a process. It serves NBD, vhost-user, iSCSI and NVMe/TCP on its loops.</summary>
+/// <summary>A block gateway as a process. It serves NBD, vhost-user, iSCSI, NVMe/TCP and NFS on its loops.</summary>
 /// <param name="context">The process.</param>
 /// <param name="file">What the folder says.</param>
 /// <param name="faultFolder">Where to be told of faults to play; null for none.</param>
@@ -36,6 +36,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     private NbdServer? _server;
     private VhostServer? _vhost;
     private PortalKeeper? _portals;
+    private ShareKeeper? _shares;
     private GatewayLoops? _loops;
     private GatewayCore? _core;
     private GatewayChores? _chores;
@@ -109,7 +110,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         {
             _core!.Stop();
             _portals?.Dispose();
-            Task guests = _vhost?.CloseAsync(s_lastWrites) ?? Task.CompletedTask;
+            Task guests = Task.WhenAll(_vhost?.CloseAsync(s_lastWrites) ?? Task.CompletedTask, CloseSharesAsync());
             NbdHandOver sockets = await _server!.HandOverAsync(s_lastWrites);
             await guests;
             await _chores!.FinishAsync(s_lastWrites);
@@ -162,7 +163,17 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         }
         else
         {
-            _portals = new PortalKeeper(context, _session!, _core!, plan, name, beacon, _vhost);
+            _portals = new PortalKeeper(context, _session!, _core!, plan, name, beacon, _vhost, () =>
+                _shares = new(
+                    context,
+                    _session!,
+                    _loops!.First,
+                    _server!,
+                    _guard!,
+                    AddressRules.Parse(file.Listen),
+                    name
+                )
+            );
         }
     }
 
@@ -231,9 +242,11 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         _core!.Stop();
         _portals?.Dispose();
         _server!.Dispose();
-        await (_vhost?.CloseAsync(s_lastWrites) ?? Task.CompletedTask);
+        await Task.WhenAll(_vhost?.CloseAsync(s_lastWrites) ?? Task.CompletedTask, CloseSharesAsync());
         await _chores!.FinishAsync(s_lastWrites);
     }
+
+    private Task CloseSharesAsync() => _shares?.CloseAsync(s_lastWrites) ?? Task.CompletedTask;
 
     private async Task WriteMetricsAsync(MetricPage page)
     {
@@ -243,6 +256,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         await _server!.WriteMetricsAsync(page);
         await (_vhost?.WriteMetricsAsync(page) ?? Task.CompletedTask);
         await (_portals?.WriteMetricsAsync(page) ?? Task.CompletedTask);
+        await (_shares?.WriteMetricsAsync(page) ?? Task.CompletedTask);
         page.AddUp();
     }
 }

@@ -98,6 +98,7 @@ public sealed class GatewayCore : IVolumeProvider
         while (true)
         {
             Volume found = await FindAsync(name, initiator, Registry.Name, cancellation);
+            ShareVolume.RefuseWrongUse(found.Info, initiator);
 
             // This spares the header a client that will be refused. The check that counts comes after it is listed.
             _refusals += OpenVolume.AccessOf(found.Info, client) == Access.None ? 1 : 0;

@@ -13,6 +13,9 @@ public sealed record Initiator(string Address, IReadOnlyList<string> Names)
     /// Unix socket, is <see cref="Principal.Inside"/> and may do what the gateway may.</summary>
     public Principal Principal { get; private init; } = Principal.Inside;
 
+    /// <summary>The gateway's own NFS server, which alone may open a share.</summary>
+    internal static Initiator ShareServer { get; } = new("NFS", []);
+
     /// <summary>The names of this machine.</summary>
     public static IReadOnlyList<string> NamesOfThisMachine() => NamesOf(Dns.GetHostName());
 

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Text;
 using Storage.Block;
 using Storage.Gateway;
+using Storage.Reactor.Sockets;
 using Storage.Wire;
 using static Storage.Nbd.NbdProtocol;
 
@@ -153,6 +154,9 @@ internal sealed partial class NbdConnection
             case NbdOption.List or NbdOption.StructuredReply or NbdOption.ExtendedHeaders:
                 Refuse(option, NbdOptionReply.Invalid, $"this option has no data, {length} bytes came");
                 break;
+            case NbdOption.Share when _server.Shares is { } shares && RelayRequest.TryDecode(content) is { } request:
+                Await(() => ServeShareAsync(shares, request));
+                break;
             case NbdOption.StartTls:
                 StartTls(length);
                 break;
@@ -242,6 +246,32 @@ internal sealed partial class NbdConnection
         BinaryPrimitives.WriteUInt64BigEndian(reply, (ulong)session.Size);
         BinaryPrimitives.WriteUInt16BigEndian(reply.AsSpan(8), (ushort)FlagsOf(session.Describe()));
         _socket.Send(reply);
+    }
+
+    private async Task ServeShareAsync(IRelayedShares shares, RelayRequest request)
+    {
+        await Task.Yield(); // the connection must not change hands within a delivery
+        Func<IStreamHandler?> accept;
+        try
+        {
+            accept = await shares.AdmitAsync(_server.Volumes.Loop, request, Initiator.Principal);
+        }
+        catch (NotAllowedException e)
+        {
+            Refuse(NbdOption.Share, NbdOptionReply.Policy, ReportIfRefusal(e));
+            return;
+        }
+
+        if (_closed || _phase == Phase.Ending || accept() is not { } handler)
+        {
+            Fail("the gateway has no room for another client of a share");
+            return;
+        }
+
+        Reply(NbdOption.Share, NbdOptionReply.Ack);
+        _phase = Phase.Ending;
+        OnClosed(_socket, default);
+        NbdShareCall.HandOver(_socket, handler);
     }
 
     private async Task ServeListAsync()

@@ -52,6 +52,9 @@ internal enum NbdOption : uint
     ListMetaContext = 9, // NBD_OPT_LIST_META_CONTEXT
     SetMetaContext = 10, // NBD_OPT_SET_META_CONTEXT
     ExtendedHeaders = 11, // NBD_OPT_EXTENDED_HEADERS
+
+    // Our own, with a RelayRequest. Once it is acknowledged, the connection carries one NFS client's bytes.
+    Share = 0x5348_4152,
 }
 
 internal enum NbdOptionReply : uint

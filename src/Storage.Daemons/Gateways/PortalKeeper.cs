@@ -10,8 +10,8 @@ using Storage.Volumes;
 namespace Storage.Daemons.Gateways;
 
 /// <summary>Keeps a block gateway's portals and the cluster map in step. It starts the servers when the monitors have
-/// given the gateway its portal id, reports where they listen, and tells them of the other gateways' portals. Lives on
-/// the gateway's loop.</summary>
+/// given the gateway its portal id, reports where they listen, and tells them of the other gateways' portals. It also
+/// reports what is wrong with shares. Lives on the gateway's loop.</summary>
 internal sealed class PortalKeeper : IDisposable
 {
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(200);
@@ -26,6 +26,7 @@ internal sealed class PortalKeeper : IDisposable
     private readonly TargetGateway _targets;
     private readonly string _name;
     private readonly string _openerName;
+    private readonly ShareKeeper? _shares;
     private TargetServers? _servers;
     private GatewayRecord? _own;
     private object? _settingsSeen;
@@ -41,7 +42,8 @@ internal sealed class PortalKeeper : IDisposable
         PortalPlan plan,
         string name,
         GatewayBeacon beacon,
-        VhostServer? vhost
+        VhostServer? vhost,
+        Func<ShareKeeper> serveShares
     )
     {
         (_context, _session, _plan, _name, _beacon, _vhost) = (context, session, plan, name, beacon, vhost);
@@ -49,10 +51,11 @@ internal sealed class PortalKeeper : IDisposable
         _targets = new TargetGateway(core, new StoredTargetDirectory(core.Store, context.Warn), _portals);
         if (core.Options.ClientIdentity?.RightsIn(session.Inner.Map!) is { IsOperator: false })
         {
-            context.Warn("iSCSI and NVMe/TCP stay off: they need the identity of a node or of an administrator");
+            context.Warn("iSCSI, NVMe/TCP and NFS stay off: they need the identity of a node or of an administrator");
             return;
         }
 
+        _shares = serveShares();
         beacon.Announce(new GatewayPortals());
         Poll();
     }
@@ -90,9 +93,13 @@ internal sealed class PortalKeeper : IDisposable
     {
         _timer = Loop.Schedule(s_poll, static keeper => ((PortalKeeper)keeper!).Poll(), this);
         string contended = _targets.Contended.Summary;
+        (string damaged, string unserved) = _shares!.Poll();
         bool mayTryAgain =
             _own?.Portals is { } told
-            && (told.Problem.Length > 0 || told.Contended != contended)
+            && (
+                told.Problem.Length > 0
+                || (told.Contended, told.DamagedShares, told.UnservedShares) != (contended, damaged, unserved)
+            )
             && Loop.Now >= _nextTry;
         if (_session.Inner.Map is not { } map || (ReferenceEquals(map.Configuration, _settingsSeen) && !mayTryAgain))
         {
@@ -121,6 +128,8 @@ internal sealed class PortalKeeper : IDisposable
         {
             OpenerName = _openerName,
             Contended = contended,
+            DamagedShares = damaged,
+            UnservedShares = unserved,
         };
         if (served != _own.Portals)
         {

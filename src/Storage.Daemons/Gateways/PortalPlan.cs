@@ -18,18 +18,17 @@ internal sealed record PortalPlan(PortalSocket? Iscsi, PortalSocket? Nvme, Porta
     public GatewayPortals Announced => new($"{Iscsi?.Announced}", $"{Nvme?.Announced}", $"{NvmeDiscovery?.Announced}");
 
     /// <summary>Works out the plan from the gateway's options, its folder and the defaults.</summary>
-    /// <returns>Null if the gateway serves NBD only.</returns>
+    /// <returns>Null if the gateway serves NBD only, and so no shares either.</returns>
     /// <exception cref="OperatorException">A setting is not valid, or not allowed.</exception>
     public static PortalPlan? Of(DaemonContext context, DaemonFile file, PortalFile options)
     {
         DaemonHome home = context.Home;
         NodeAddress nbd = AddressRules.Parse(file.Listen);
         PortalFile settings = options.Over(PortalFile.Read(context.Folder));
-        PortalAddresses usual = IsListed(context, nbd)
-            ? PortalAddresses.Usual(nbd, home.Node is not null)
-            : PortalAddresses.None;
+        bool isListed = IsListed(context, nbd);
+        PortalAddresses usual = isListed ? PortalAddresses.Usual(nbd, home.Node is not null) : PortalAddresses.None;
         PortalAddresses chosen = usual.With(settings, home.MayLeaveLoopback);
-        return chosen == PortalAddresses.None
+        return chosen == PortalAddresses.None && !isListed
             ? null
             : new(SocketAt(chosen.Iscsi), SocketAt(chosen.Nvme), SocketAt(chosen.NvmeDiscovery));
 

@@ -34,6 +34,9 @@ internal sealed class LayerStack(
     /// <summary>The layer that holds requests back; null for a snapshot.</summary>
     public LimitedVolume? Limits { get; private set; }
 
+    /// <summary>The layer below the limits.</summary>
+    public IVolume Unlimited { get; private set; } = volume;
+
     /// <summary>Refuses an encrypted volume without a passphrase, and a client's passphrase for a plain volume: that
     /// client would take its data for encrypted.</summary>
     /// <exception cref="VolumeException">One of the two is the case.</exception>
@@ -63,7 +66,10 @@ internal sealed class LayerStack(
     public async Task BuildAsync(VolumeLoad load)
     {
         ExpectKeys(volume.Info, options, clientKeys);
-        if (options.UsesCaches)
+
+        // A share's answers promise durability, and its clients read ahead by themselves.
+        bool usesCaches = options.UsesCaches && (volume.IsReadOnly || !volume.Info.IsShare);
+        if (usesCaches)
         {
             Top = _readAhead = new ReadAheadVolume(volume, registry);
         }
@@ -80,15 +86,19 @@ internal sealed class LayerStack(
             return;
         }
 
-        if (options.UsesCaches)
+        if (usesCaches)
         {
             Top = _cache = new WriteBackVolume(Top, volume, registry);
         }
 
+        Unlimited = Top;
         Limits = new LimitedVolume(Top, new GuardedTime(registry.Time, volume.Failures), load, group);
         Top = new ComparingVolume(Limits);
         registry.KeeperOf(volume.Info.PoolId).Add(Limits, load);
     }
+
+    /// <summary>Decrypts a snapshot of the volume, if that is encrypted, for as long as the volume is open.</summary>
+    public IVolume Decrypt(Volume snapshot) => _encryption?.OpenSnapshot(snapshot) ?? snapshot;
 
     /// <summary>Does without the caches of a volume until <see cref="ResumeCaches"/>.</summary>
     /// <returns>Ok once all acknowledged writes are durable, or why one is not.</returns>

@@ -176,7 +176,7 @@ internal sealed class OpenVolume
     }
 
     // A gateway that was cut off does not see its connections break. A guest that is still here connects again, and
-    // repeats its writes. The hosts of targets are protected by their lease.
+    // repeats its writes. The hosts of targets and the clients of shares are protected by their lease.
     private void FailIfGuestHasMoved(DateTimeOffset stallBegan, DateTimeOffset stallEnded)
     {
         VolumeOpener? successor = Volume.Info.Openers.All.FirstOrDefault(other =>
@@ -189,7 +189,7 @@ internal sealed class OpenVolume
                 && other.Clients.Any(client => own.Client.Host == new VolumeClient(client, []).Host)
             )
         );
-        if (successor is not null && Export is null)
+        if (successor is not null && Export is null && !Volume.Info.IsShare)
         {
             _registry.Warn(
                 $"the guest of volume {Volume.Info.Name} has moved to {successor.Gateway}: its old writes are dropped"

@@ -12,7 +12,7 @@ namespace Storage.Security.Tls;
 public sealed partial class TlsStream : IByteStream, IStreamHandler
 #pragma warning restore CA1001
 {
-    private readonly IStreamHandler _handler;
+    private IStreamHandler _handler;
     private readonly RecordCarrier _carrier = new();
     private readonly TlsSession _session;
     private readonly bool _dials;
@@ -68,6 +68,14 @@ public sealed partial class TlsStream : IByteStream, IStreamHandler
 
     /// <inheritdoc/>
     public long BytesSent => _carrier.Stream.BytesSent;
+
+    /// <summary>Gives the stream another handler, which hears of it by <see cref="IStreamHandler.OnConnected"/>.
+    /// </summary>
+    public void HandTo(IStreamHandler handler)
+    {
+        _handler = handler;
+        handler.OnConnected(this);
+    }
 
     /// <inheritdoc/>
     public void Close()

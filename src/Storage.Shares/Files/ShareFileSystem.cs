@@ -61,6 +61,9 @@ public sealed class ShareFileSystem : IDisposable
     /// <summary>Whether all changes are refused.</summary>
     public bool IsReadOnly => _parts.Store.IsReadOnly;
 
+    /// <summary>Whether it is freeing space in the background.</summary>
+    public bool IsReclaiming => _parts.Reclaimer.Work.IsRunning || _parts.Unmapped.Retry.IsRunning;
+
     internal FileSystemParts Parts => _parts;
 
     /// <summary>Mounts a volume. One that was never written holds an empty file system, whose root everybody may write.
@@ -122,6 +125,9 @@ public sealed class ShareFileSystem : IDisposable
     /// <summary>Stops at once, as in a crash. Operations under way end with <see cref="ShareStoppedException"/>.
     /// </summary>
     public void Dispose() => _parts.Store.Background.Stop(new ShareStoppedException("it was unmounted"));
+
+    /// <summary>Stops because of an unexpected exception.</summary>
+    internal void Stop(Exception failure) => _parts.Store.Background.Stop(failure);
 
     private async ValueTask StartAsync(long incarnation)
     {

@@ -46,6 +46,7 @@ public sealed class LockLease : IDisposable
 
     // Of the present wait for the lock: the last owner that was seen, since when, and how many there were.
     private ulong _owner;
+    private string? _holder;
     private long _ownerSince;
     private int _owners;
     private bool _isOwnerQuiet;
@@ -65,6 +66,16 @@ public sealed class LockLease : IDisposable
 
     /// <summary>The lock was taken. The argument says whether its owner had to be fenced.</summary>
     public event Action<bool>? Taken;
+
+    /// <summary>Another <see cref="Holder"/> was seen.</summary>
+    public event Action? HolderChanged;
+
+    /// <summary>The lock changes hands only when its owner gives it up or is gone. Nobody asks for it, and its owner
+    /// does not yield: a share's server has state that a hand-over would lose.</summary>
+    public bool IsKept { get; init; }
+
+    /// <summary>While the lock is waited for: the gateway that was last seen to hold it. Otherwise null.</summary>
+    public string? Holder => _lock.State == VolumeLockState.Waiting ? _holder : null;
 
     /// <summary>Whether a request may begin now.</summary>
     public bool IsValid => _yieldedTenure != _lock.Tenure && _lock.IsConfirmedWithin(_term);
@@ -113,12 +124,13 @@ public sealed class LockLease : IDisposable
     internal TimeSpan PollOfWaiter() => PollSince(_ownerSince);
 
     /// <summary>A look has shown another gateway as the owner.</summary>
-    internal void OnOwnerSeen(ulong owner)
+    internal void OnOwnerSeen(VolumeLockRecord held)
     {
-        if (owner != _owner)
+        if (held.Owner != _owner)
         {
-            (_owner, _ownerSince) = (owner, _gateway.Time.GetTimestamp());
+            (_owner, _holder, _ownerSince) = (held.Owner, held.Holder, _gateway.Time.GetTimestamp());
             _owners++;
+            HolderChanged?.Invoke();
         }
     }
 

@@ -300,7 +300,7 @@ public sealed class VolumeLock
         if (held is not null)
         {
             _mustYield = false;
-            Lease?.OnOwnerSeen(held.Owner);
+            Lease?.OnOwnerSeen(held);
             if (
                 held.Holder != _holder
                 && !_steps.SeemsDead(held, _time, _times.Patience)
@@ -328,6 +328,12 @@ public sealed class VolumeLock
 
     private async ValueTask AskForAsync(VolumeLockRecord held, bool isWanted)
     {
+        if (Lease is { IsKept: true })
+        {
+            await PauseAsync(Lease.PollOfWaiter());
+            return;
+        }
+
         if (!isWanted)
         {
             await _steps.AskForAsync(held, default);
@@ -427,7 +433,7 @@ public sealed class VolumeLock
                     Tell(ResultCode.Ok, null);
                 }
 
-                if (head.IsWanted && renewed == renews && State == VolumeLockState.Held)
+                if (head.IsWanted && Lease?.IsKept != true && renewed == renews && State == VolumeLockState.Held)
                 {
                     _contended = _time.GetTimestamp();
                     Lease?.OnStepEnded(began);

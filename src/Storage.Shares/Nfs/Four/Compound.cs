@@ -1,0 +1,68 @@
+using Storage.Files;
+
+namespace Storage.Nfs;
+
+/// <summary>One call of NFS 4, and what its operations pass on to each other.</summary>
+internal sealed class Compound(RpcCall call, int minorVersion, int operations)
+{
+    public RpcCall Call => call;
+
+    public XdrReader Arguments => call.Arguments;
+
+    public XdrWriter Reply => call.Reply;
+
+    public FileCaller Caller => call.Caller;
+
+    public int MinorVersion => minorVersion;
+
+    /// <summary>The number of its operations.</summary>
+    public int Operations => operations;
+
+    /// <summary>The session that its SEQUENCE has named; null without one.</summary>
+    public Nfs4Session? Session { get; set; }
+
+    /// <summary>The slot that it occupies; null unless its SEQUENCE has begun a new request.</summary>
+    public SessionSlot? Slot { get; set; }
+
+    /// <summary>The client wants the reply kept for a repetition.</summary>
+    public bool IsCached { get; set; }
+
+    /// <summary>The reply of the first try, if this is a repetition; empty if that was not kept.</summary>
+    public byte[]? Replay { get; set; }
+
+    public Nfs4Client Client => Session!.Client;
+
+    /// <summary>The current file; the default if there is none. A new one ends the current state.</summary>
+    public FileHandle Handle
+    {
+        get;
+        set
+        {
+            field = value;
+            State = StateId.Invalid;
+        }
+    }
+
+    public StateId State { get; set; } = StateId.Invalid;
+
+    public (FileHandle Handle, StateId State) Saved { get; set; }
+
+    public bool IsReadOnly => ExportedFiles.IsReadOnly(call.Grant, Handle);
+
+    /// <summary>Reads a state's id, and puts the current one in place of the id that stands for it.</summary>
+    public StateId ReadStateId() => StateId.Read(Arguments) is var id && id == StateId.Current ? State : id;
+
+    /// <summary>Reads the name of an entry, and says why it is none.</summary>
+    public NfsStatus ReadName(out byte[] name)
+    {
+        name = Arguments.ReadBytes();
+        return name is [] ? NfsStatus.Invalid
+            : name is [(byte)'.'] or [(byte)'.', (byte)'.'] || name.AsSpan().ContainsAny((byte)0, (byte)'/')
+                ? NfsStatus.BadName
+            : NfsStatus.Ok;
+    }
+
+    /// <summary>Writes change_info4.</summary>
+    public void Write(in FileChange change) =>
+        Reply.Write(true).WriteHyper(change.Before.Change).WriteHyper(change.After.Change);
+}

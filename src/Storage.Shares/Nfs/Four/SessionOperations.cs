@@ -1,0 +1,153 @@
+using Storage.Wire;
+
+namespace Storage.Nfs;
+
+/// <summary>The operations on sessions. A session has no back channel, because the server gives no delegations. Any
+/// admitted connection may carry its requests.</summary>
+internal sealed class SessionOperations(Nfs4State state)
+{
+    private const int MostSessions = 8;
+    private const uint KnownFlags = 0x7;
+    private const uint ForeChannel = 0x1;
+
+    public static NfsStatus ControlBackChannel(Compound compound)
+    {
+        SkipCallbacks(compound.Arguments);
+        return NfsStatus.Ok;
+    }
+
+    public NfsStatus Create(Compound compound)
+    {
+        XdrReader from = compound.Arguments;
+        (ulong id, uint sequence, uint flags) = (from.ReadUInt64(), from.ReadUInt32(), from.ReadUInt32());
+        (ChannelLimits fore, ChannelLimits back) = (ChannelLimits.Negotiate(from), ChannelLimits.Negotiate(from));
+        SkipCallbacks(from);
+        if (state.Clients.Find(id) is not { } client)
+        {
+            return NfsStatus.StaleClientId;
+        }
+
+        if (client.LastSession is (var last, { } results) && last == sequence)
+        {
+            compound.Reply.WriteFixed(results);
+            return NfsStatus.Ok;
+        }
+
+        NfsStatus status =
+            !client.IsConfirmed && client.User != compound.Caller.User ? NfsStatus.ClientIdInUse
+            : sequence != client.LastSession.Sequence + 1 ? NfsStatus.SequenceMisordered
+            : (flags & ~KnownFlags) != 0 ? NfsStatus.Invalid
+            : fore.IsTooSmall || back.IsTooSmall ? NfsStatus.TooSmall
+            : client.Sessions.Count >= MostSessions ? NfsStatus.NoSpace
+            : NfsStatus.Ok;
+        if (status == NfsStatus.Ok)
+        {
+            var session = new Nfs4Session(client, state.Clients.DrawNumber(), fore);
+            client.Sessions.Add(session);
+            XdrMark start = compound.Reply.Mark;
+            fore.Write(session.WriteId(compound.Reply).Write(sequence).Write(0));
+            back.Write(compound.Reply);
+            (client.LastSession, client.Silence) = ((sequence, compound.Reply.Since(start).ToArray()), TimeSpan.Zero);
+            if (!client.IsConfirmed)
+            {
+                state.Confirm(client);
+            }
+        }
+
+        return status;
+    }
+
+    public NfsStatus Destroy(Compound compound) =>
+        state.Clients.ReadSession(compound.Arguments) is { } session && session.Client.Sessions.Remove(session)
+            ? NfsStatus.Ok
+            : NfsStatus.BadSession;
+
+    public NfsStatus BindConnection(Compound compound)
+    {
+        Nfs4Session? session = state.Clients.ReadSession(compound.Arguments);
+        (uint channels, _) = (compound.Arguments.ReadUInt32(), compound.Arguments.ReadBoolean());
+        session?.WriteId(compound.Reply).Write(ForeChannel).Write(false);
+        return session is null ? NfsStatus.BadSession
+            : channels is 1 or 3 ? NfsStatus.Ok
+            : NfsStatus.Invalid;
+    }
+
+    public async ValueTask<NfsStatus> SequenceAsync(Compound compound)
+    {
+        const int ResultBytes = 36;
+        XdrReader from = compound.Arguments;
+        Nfs4Session? session = state.Clients.ReadSession(from);
+        (uint sequence, uint index, _, bool isCached) = (
+            from.ReadUInt32(),
+            from.ReadUInt32(),
+            from.ReadUInt32(),
+            from.ReadBoolean()
+        );
+        NfsStatus status =
+            session is null ? NfsStatus.BadSession
+            : index >= session.Limits.Slots ? NfsStatus.BadSlot
+            : from.Bytes.Length > session.Limits.RequestBytes ? NfsStatus.RequestTooBig
+            : compound.Operations > session.Limits.Operations ? NfsStatus.TooManyOperations
+            : isCached && compound.Reply.Length + ResultBytes > session.Limits.CachedBytes
+                ? NfsStatus.ReplyTooBigToCache
+            : NfsStatus.Ok;
+        if (status != NfsStatus.Ok)
+        {
+            return status;
+        }
+
+        // A client repeats a request on a new connection while the first try still runs, and gets that one's reply.
+        SessionSlot slot = session!.Slots[index] ??= new SessionSlot();
+        while (slot.IsBusy && sequence == slot.Sequence)
+        {
+            await slot.Ended;
+        }
+
+        if (sequence == slot.Sequence && slot.Reply is not null)
+        {
+            compound.Replay = slot.Reply;
+        }
+        else if (sequence == slot.Sequence + 1 && !slot.IsBusy)
+        {
+            slot.Begin(session.Client);
+            (compound.Slot, compound.IsCached) = (slot, isCached);
+        }
+        else
+        {
+            return slot.IsBusy && sequence == slot.Sequence + 1 ? NfsStatus.Delay : NfsStatus.SequenceMisordered;
+        }
+
+        (compound.Session, session.Client.Silence) = (session, TimeSpan.Zero);
+        uint highest = session.Limits.Slots - 1;
+        session.WriteId(compound.Reply).Write(sequence).Write(index).Write(highest).Write(highest).Write(0);
+        return NfsStatus.Ok;
+    }
+
+    // The program and the credentials for calls to the client.
+    private static void SkipCallbacks(XdrReader from)
+    {
+        const int MostFlavors = 16;
+        from.ReadUInt32();
+        for (int left = from.ReadAtMost(MostFlavors); left > 0; left--)
+        {
+            switch (from.ReadUInt32())
+            {
+                case 0: // AUTH_NONE
+                    break;
+                case 1: // AUTH_SYS
+                    _ = (
+                        from.ReadUInt32(),
+                        from.ReadOpaque(),
+                        from.ReadUInt64(),
+                        from.ReadFixed(sizeof(uint) * from.ReadAtMost(16))
+                    );
+                    break;
+                case 6: // RPCSEC_GSS
+                    _ = (from.ReadUInt32(), from.ReadOpaque(), from.ReadOpaque());
+                    break;
+                default:
+                    throw new MalformedDataException("a callback has an unknown flavor");
+            }
+        }
+    }
+}

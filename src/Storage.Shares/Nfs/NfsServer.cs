@@ -1,0 +1,187 @@
+using Storage.Files;
+using Storage.Reactor;
+using Storage.Wire;
+
+namespace Storage.Nfs;
+
+/// <summary>
+/// One share's NFS server, for as long as its gateway owns the share. It turns calls into replies, and knows no
+/// connections. It serves NFS 3 with MOUNT (RFC 1813), NFS 4.1 (RFC 8881), and NFS 4.2 (RFC 7862, RFC 8276). Used on the
+/// share's loop.
+/// </summary>
+public sealed class NfsServer : IDisposable
+{
+    private const uint RpcVersion = 2;
+    private const int LongestCredential = 400;
+
+    private readonly ExportedFiles _files;
+    private readonly Nfs3Service _three;
+    private readonly Nfs4Service _four;
+
+    private NfsServer(ExportedFiles files, Nfs4Service four) =>
+        (_files, _three, _four) = (files, new Nfs3Service(files), four);
+
+    private enum Acceptance
+    {
+        Success = 0,
+        ProgramUnavailable = 1,
+        ProgramMismatch = 2,
+        ProcedureUnavailable = 3,
+        GarbageArguments = 4,
+    }
+
+    /// <summary>The clients of NFS 4 that have a lease.</summary>
+    public int Clients => _four.State.Clients.Count;
+
+    /// <summary>Whether clients of an earlier server may still come back for their opens and locks.</summary>
+    public bool IsInGrace => _four.State.Grace.IsActive;
+
+    /// <summary>Starts a server, and with it the grace period if the share has recorded clients.</summary>
+    /// <param name="files">The share, mounted for writing. The caller disposes of it.</param>
+    /// <param name="host">The gateway.</param>
+    /// <param name="options">Those with which the share was mounted.</param>
+    /// <param name="lease">For how long a silent client keeps its opens and locks. Grace lasts half as long again.</param>
+    /// <exception cref="ShareDamagedException">The recorded clients cannot be read.</exception>
+    /// <exception cref="ShareStoppedException">The file system has stopped.</exception>
+    public static async ValueTask<NfsServer> StartAsync(
+        ShareFileSystem files,
+        INfsHost host,
+        MountOptions options,
+        TimeSpan lease
+    )
+    {
+        var exported = new ExportedFiles(files, host, options);
+        var state = new Nfs4State(exported, await files.Clients.ListAsync(), options, lease);
+        return new NfsServer(exported, new Nfs4Service(exported, state));
+    }
+
+    /// <summary>Carries out a call.</summary>
+    /// <param name="record">The call, without the marks of its record. The caller keeps it until the task has ended.
+    /// </param>
+    /// <param name="grant">What its connection may do.</param>
+    /// <param name="reply">Takes the reply, of at most <see cref="RpcLimits.ReplyBudgetOf"/> bytes.</param>
+    /// <exception cref="MalformedDataException">The record is no call. Its connection should end.</exception>
+    /// <exception cref="ShareStoppedException">The outcome is unknown. Its connection must end without a reply, so that
+    /// the client sends the call again.</exception>
+    public async ValueTask HandleAsync(BufferSegment record, ShareGrant grant, XdrWriter reply)
+    {
+        const int Reply = 1;
+        const int Denied = 1;
+        var arguments = new XdrReader(record);
+        uint id = arguments.ReadUInt32();
+        arguments.ReadAtMost(0);
+        reply.Write(id).Write(Reply);
+        if (arguments.ReadUInt32() != RpcVersion)
+        {
+            reply.Write(Denied).Write(0).Write(RpcVersion).Write(RpcVersion);
+            return;
+        }
+
+        (uint program, uint version, uint procedure) = (
+            arguments.ReadUInt32(),
+            arguments.ReadUInt32(),
+            arguments.ReadUInt32()
+        );
+        if (ReadCaller(arguments) is not { } caller)
+        {
+            const int AuthenticationError = 1;
+            const int RejectedCredential = 2;
+            reply.Write(Denied).Write(AuthenticationError).Write(RejectedCredential);
+            return;
+        }
+
+        XdrMark status = reply.Write(0).Write(0).Write(0).Mark; // accepted, and an empty verifier
+        reply.Write((int)Acceptance.Success);
+        var call = new RpcCall(
+            id,
+            procedure,
+            grant,
+            grant.AllowsRoot ? caller : caller.WithoutRoot(),
+            arguments,
+            reply
+        );
+        Acceptance acceptance;
+        try
+        {
+            acceptance = await DispatchAsync(program, version, call);
+        }
+        catch (MalformedDataException)
+        {
+            acceptance = Acceptance.GarbageArguments;
+            reply.Rewind(status);
+            reply.Write(0);
+        }
+
+        reply.Patch(status, (uint)acceptance);
+    }
+
+    /// <summary>Lets leases and the grace period run. To be called a few times a second while the share is owned.
+    /// </summary>
+    /// <param name="passed">The time since the last call in which clients could have been served.</param>
+    public void Tick(TimeSpan passed)
+    {
+        _four.State.Tick(passed);
+        _files.Tick();
+    }
+
+    /// <summary>Unmounts the snapshots, and ends all waits.</summary>
+    public void Dispose()
+    {
+        _four.State.Waits.End();
+        _files.Dispose();
+    }
+
+    // Null for a flavor other than AUTH_NONE and AUTH_SYS.
+    private static FileCaller? ReadCaller(XdrReader from)
+    {
+        const int MostGroups = 16;
+        (uint flavor, BufferSegment body) = (from.ReadUInt32(), from.ReadOpaque(LongestCredential));
+        from.ReadUInt32();
+        from.ReadOpaque(LongestCredential);
+        if (flavor != 1)
+        {
+            return flavor == 0 ? FileCaller.Nobody : null;
+        }
+
+        var credential = new XdrReader(body);
+        credential.ReadUInt32();
+        credential.ReadOpaque(byte.MaxValue);
+        (uint user, uint group, int count) = (
+            credential.ReadUInt32(),
+            credential.ReadUInt32(),
+            credential.ReadAtMost(MostGroups)
+        );
+        uint[] groups = count == 0 ? [] : new uint[count];
+        for (int i = 0; i < count; i++)
+        {
+            groups[i] = credential.ReadUInt32();
+        }
+
+        return new FileCaller(user, group, groups);
+    }
+
+    private async ValueTask<Acceptance> DispatchAsync(uint program, uint version, RpcCall call)
+    {
+        switch (program, version, call.Procedure)
+        {
+            case (RpcLimits.NfsProgram, 3 or 4, 0) or (RpcLimits.MountProgram, 3, 0):
+                return Acceptance.Success;
+            case (RpcLimits.NfsProgram, 4, 1):
+                await _four.RunAsync(call);
+                return Acceptance.Success;
+            case (RpcLimits.NfsProgram, 3, <= (uint)Nfs3Procedure.Commit):
+                await _three.RunAsync(call);
+                return Acceptance.Success;
+            case (RpcLimits.MountProgram, 3, <= MountService.LastProcedure):
+                await MountService.RunAsync(_files, call);
+                return Acceptance.Success;
+            case (RpcLimits.NfsProgram, 3 or 4, _) or (RpcLimits.MountProgram, 3, _):
+                return Acceptance.ProcedureUnavailable;
+            case (RpcLimits.NfsProgram or RpcLimits.MountProgram, _, _):
+                call.Reply.Write(3).Write(program == RpcLimits.NfsProgram ? 4 : 3);
+                return Acceptance.ProgramMismatch;
+            default:
+                return Acceptance.ProgramUnavailable;
+        }
+    }
+}

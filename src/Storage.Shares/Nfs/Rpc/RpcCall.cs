@@ -1,0 +1,78 @@
+using System.Buffers.Binary;
+using Storage.Files;
+
+namespace Storage.Nfs;
+
+/// <summary>What a connection may do with a share.</summary>
+/// <param name="Host">The client's machine. It tells clients apart that have the same name.</param>
+/// <param name="IsReadOnly">It may change nothing.</param>
+/// <param name="AllowsRoot">Its root is not treated as <c>nobody</c>.</param>
+public sealed record ShareGrant(string Host, bool IsReadOnly, bool AllowsRoot);
+
+/// <summary>One call of a procedure (RFC 5531), behind its header.</summary>
+/// <param name="Id">The number by which the client finds the answer.</param>
+/// <param name="Procedure">What is called.</param>
+/// <param name="Grant">What its connection may do.</param>
+/// <param name="Caller">The user, with root squashed if the grant asks for that.</param>
+/// <param name="Arguments">Stands at the arguments.</param>
+/// <param name="Reply">Takes the results.</param>
+internal sealed record RpcCall(
+    uint Id,
+    uint Procedure,
+    ShareGrant Grant,
+    FileCaller Caller,
+    XdrReader Arguments,
+    XdrWriter Reply
+)
+{
+    /// <summary>The most bytes of its reply, for which its connection has set memory aside.</summary>
+    public int ReplyBudget { get; } = RpcLimits.ReplyBudgetOf(Arguments.Bytes.Span);
+}
+
+/// <summary>The sizes of calls and replies.</summary>
+public static class RpcLimits
+{
+    /// <summary>The most bytes of a call or a reply.</summary>
+    public const int LongestRecord = FileLimits.LongestTransfer + Overhead;
+
+    /// <summary>The most bytes of a listing, or of a read that <see cref="ReplyBudgetOf"/> does not foresee.</summary>
+    internal const int UsualPayload = 64 << 10;
+
+    /// <summary>The room for all that surrounds a payload.</summary>
+    internal const int Overhead = 4096;
+
+    internal const uint NfsProgram = 100_003;
+    internal const uint MountProgram = 100_005;
+
+    /// <summary>The most bytes that the reply to a call will have. It looks for a read where clients put one. A read in
+    /// any other place returns fewer bytes than it asks for, as the protocol allows.</summary>
+    public static int ReplyBudgetOf(ReadOnlySpan<byte> call)
+    {
+        const int CredentialAt = 24;
+        const int SequenceBytes = 36;
+        const int StateIdBytes = 16;
+        int at = After(call, After(call, CredentialAt + 4) + 4);
+        uint wanted = 0;
+        if (WordAt(call, 12) == NfsProgram && WordAt(call, 16) == 3 && WordAt(call, 20) == (uint)Nfs3Procedure.Read)
+        {
+            wanted = WordAt(call, After(call, at) + sizeof(ulong));
+        }
+        else if (WordAt(call, 16) == 4)
+        {
+            at = After(call, at) + 8 + SequenceBytes;
+            int read = After(call, at + 4);
+            bool isRead =
+                WordAt(call, at) == (uint)Nfs4Operation.PutHandle && WordAt(call, read) == (uint)Nfs4Operation.Read;
+            wanted = isRead ? WordAt(call, read + 4 + StateIdBytes + sizeof(ulong)) : 0;
+        }
+
+        return Overhead + (wanted == 0 ? UsualPayload : (int)Math.Min(wanted, FileLimits.LongestTransfer));
+    }
+
+    private static uint WordAt(ReadOnlySpan<byte> call, int at) =>
+        at <= call.Length - sizeof(uint) ? BinaryPrimitives.ReadUInt32BigEndian(call[at..]) : 0;
+
+    // The place behind bytes that their length precedes.
+    private static int After(ReadOnlySpan<byte> call, int at) =>
+        at + 4 + (int)((Math.Min(WordAt(call, at), LongestRecord) + 3) & ~3);
+}

@@ -1,0 +1,183 @@
+using System.Buffers.Binary;
+using Storage.Files;
+using Storage.Gateway;
+using Storage.Nfs;
+using Storage.Reactor;
+using Storage.Reactor.Sockets;
+using Storage.Wire;
+
+namespace Storage.Shares;
+
+/// <summary>Cuts a connection's bytes into calls (RFC 5531, section 11), runs them side by side, and sends their replies.
+/// A call is read only when the gateway's memory has room for it and for its reply.</summary>
+internal sealed class RpcStream
+{
+    private const int MarkBytes = 4;
+    private const int MostCalls = 128;
+
+    // A call up to this length is looked at before it is taken, to learn the length of its reply.
+    private const int LongestPeeked = 16 << 10;
+
+    private readonly IByteStream _stream;
+    private readonly ShareTenure _tenure;
+    private readonly ShareGrant _grant;
+    private readonly ShareLoop _owner;
+    private readonly ConnectionMemory _memory;
+    private BufferSegment _record; // what has arrived of a long call, or is arriving
+    private bool _isLastFragment;
+    private int _recordCost;
+    private long _queuedCost;
+    private int _calls;
+    private bool _isClosed;
+
+    public RpcStream(IByteStream stream, ShareTenure tenure, ShareGrant grant, ShareLoop owner)
+    {
+        (_stream, _tenure, _grant, _owner) = (stream, tenure, grant, owner);
+        _memory = new ConnectionMemory(owner.Core.Memory, own: 256 << 10, most: 32 << 20, Resume);
+        _memory.ChargeTo(tenure.Info);
+    }
+
+    /// <summary>The client has begun a call, or has replies to take.</summary>
+    public bool WaitsForClient => _record.Buffer is not null || _stream.QueuedBytes > 0;
+
+    public bool HoldsUpOthers => _memory.HoldsUpOthers;
+
+    /// <summary>Takes the next fragment, and returns the bytes that it has consumed.</summary>
+    public int OnReceived(BufferSegment data)
+    {
+        if (data.Length < MarkBytes)
+        {
+            return 0;
+        }
+
+        uint mark = BinaryPrimitives.ReadUInt32BigEndian(data.Span);
+        (bool isLast, int length) = (mark >> 31 != 0, (int)(mark & int.MaxValue));
+        if (length == 0 || length > RpcLimits.LongestRecord - _record.Length)
+        {
+            Fail($"a call has no bytes, or more than {RpcLimits.LongestRecord}");
+            return data.Length;
+        }
+
+        if (_record.Buffer is null && isLast && length <= LongestPeeked)
+        {
+            return data.Length < MarkBytes + length ? 0 : TakeShort(data.Slice(MarkBytes, length));
+        }
+
+        if (_record.Buffer is null)
+        {
+            int room = isLast ? length : RpcLimits.LongestRecord;
+            if (!TryTake(_recordCost = room + RpcLimits.LongestRecord))
+            {
+                return 0;
+            }
+
+            _record = BufferPool.Shared.Rent(room).Slice(0, 0);
+        }
+
+        (_record, _isLastFragment) = (_record with { Length = _record.Length + length }, isLast);
+        _stream.ReceiveInto(_record.Slice(_record.Length - length, length));
+        return MarkBytes;
+    }
+
+    public void OnPayload()
+    {
+        if (_isLastFragment && _record.Buffer is not null)
+        {
+            (BufferSegment record, _record) = (_record, default);
+            int cost = record.Length + RpcLimits.ReplyBudgetOf(record.Span);
+            _memory.Give(_recordCost - cost);
+            Run(record, cost);
+        }
+    }
+
+    /// <summary>The client has taken replies.</summary>
+    public void OnWritable()
+    {
+        _memory.Give(_queuedCost);
+        _queuedCost = 0;
+        Resume();
+    }
+
+    public void OnClosed()
+    {
+        _isClosed = true;
+        _memory.Give(_queuedCost + (_record.Buffer is null ? 0 : _recordCost));
+        _record.Buffer?.Release();
+        (_record, _queuedCost) = (default, 0);
+        _memory.Close();
+    }
+
+    private int TakeShort(BufferSegment call)
+    {
+        int cost = LongestPeeked + RpcLimits.ReplyBudgetOf(call.Span);
+        if (!TryTake(cost))
+        {
+            return 0;
+        }
+
+        BufferSegment copy = BufferPool.Shared.Rent(call.Length).Slice(0, call.Length);
+        call.Span.CopyTo(copy.Span);
+        Run(copy, cost);
+        return MarkBytes + call.Length;
+    }
+
+    private bool TryTake(int cost)
+    {
+        bool hasRoom = _calls < MostCalls && !_stream.IsCongested && _memory.TryTake(cost);
+        if (!hasRoom)
+        {
+            _stream.PauseReceiving();
+        }
+
+        return hasRoom;
+    }
+
+    private void Resume()
+    {
+        if (!_isClosed)
+        {
+            _stream.ResumeReceiving();
+        }
+    }
+
+    private void Run(BufferSegment record, int cost) => RunAsync(record, cost).Watch();
+
+    private async Task RunAsync(BufferSegment record, int cost)
+    {
+        using var reply = new XdrWriter();
+        _calls++;
+        _owner.Calls++;
+        try
+        {
+            await _tenure.HandleAsync(record, _grant, reply);
+            if (!_isClosed)
+            {
+                reply.SendTo(_stream);
+            }
+        }
+        catch (MalformedDataException e)
+        {
+            Fail($"it does not speak NFS: {e.Message}");
+        }
+        catch (ShareStoppedException)
+        {
+            _stream.Close(); // the share's host tells why, and the client sends the call again
+        }
+        finally
+        {
+            record.Buffer!.Release();
+            _calls--;
+            _queuedCost += cost;
+            if (_isClosed || !_stream.IsCongested)
+            {
+                OnWritable();
+            }
+        }
+    }
+
+    private void Fail(string problem)
+    {
+        _owner.Options.ConnectionFailed(_grant.Host, problem);
+        _stream.Close();
+    }
+}

@@ -1,0 +1,235 @@
+using Storage.Block;
+using Storage.Files;
+using Storage.Gateway;
+using Storage.Volumes;
+using Storage.Wire;
+
+namespace Storage.Shares;
+
+/// <summary>A connection of a share's client. After it was attached it gets at most one of the first two calls, and then
+/// perhaps the last one. Until then it waits, so that it need not connect again while the share changes hands.</summary>
+public interface IShareClient
+{
+    /// <summary>This gateway owns the share, and takes calls.</summary>
+    void Serve(ShareTenure tenure);
+
+    /// <summary>Another gateway owns the share.</summary>
+    /// <param name="holder">That gateway's name as the holder of locks.</param>
+    void RelayTo(string holder);
+
+    /// <summary>What it was told no longer holds. Unless it has passed nothing on yet, it has to end without further
+    /// answers, so that its client sends the unanswered calls again.</summary>
+    /// <returns>True if it stays attached, and waits to be told anew.</returns>
+    bool TryWaitAgain();
+}
+
+/// <summary>What the shares on one loop of a gateway have in common.</summary>
+/// <param name="Core">The loop's volumes.</param>
+/// <param name="Cache">Keeps the pages of their trees.</param>
+/// <param name="Problems">Takes what is wrong with them.</param>
+/// <param name="Lease">Gives the lease of NFS 4 for a server that starts.</param>
+public sealed record ShareContext(GatewayCore Core, PageCache Cache, ShareProblems Problems, Func<TimeSpan> Lease);
+
+/// <summary>
+/// One share at one gateway, for as long as it has clients there. The host waits for the volume's lock, and has its
+/// clients relayed to the holder meanwhile. So each gateway with a client watches the owner, and takes over when that is
+/// gone. With the lock it mounts the share and serves it. Whatever goes wrong ends this one share's connections, and the
+/// host begins anew. Used on the volume's loop.
+/// </summary>
+/// <param name="context">The loop's part of the gateway.</param>
+/// <param name="uuid">The UUID of the share's volume.</param>
+public sealed class ShareHost(ShareContext context, Guid uuid)
+{
+    private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan s_idle = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(10);
+
+    private readonly TimeProvider _time = context.Core.Store.Time;
+    private readonly List<IShareClient> _clients = [];
+    private TaskCompletionSource _woken = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private Task? _running;
+    private string? _holder;
+    private string _name = uuid.ToString();
+    private long _usedAt;
+    private long _tickedAt;
+    private bool _isStopping;
+    private bool _hasRunOutOfRoom;
+
+    /// <summary>Raised when it has no clients any more, and has closed the volume. It is not used again.</summary>
+    public event Action? Ended;
+
+    /// <summary>The server, while this gateway owns the share.</summary>
+    public ShareTenure? Tenure { get; private set; }
+
+    /// <summary>Its connections.</summary>
+    public int Connections => _clients.Count;
+
+    /// <summary>Whether its connections are relayed.</summary>
+    public bool IsRelaying => _holder is not null;
+
+    /// <summary>The gateway has stood still for so long that relayed clients may have sent their calls again another way.
+    /// An old write of NFS 3 that is passed on now could undo a newer one.</summary>
+    public bool HasStalled =>
+        IsRelaying && _time.GetElapsedTime(_tickedAt) > LockLease.TermOf(context.Core.Store.LockTimes);
+
+    private bool IsWanted =>
+        !_isStopping && (_clients.Count > 0 || _time.GetElapsedTime(_usedAt) < s_idle || Tenure?.IsBusy == true);
+
+    /// <summary>Adds a connection.</summary>
+    public void Attach(IShareClient client)
+    {
+        _clients.Add(client);
+        Route(client);
+        _running ??= RunAsync();
+    }
+
+    /// <summary>A connection has ended.</summary>
+    public void Detach(IShareClient client)
+    {
+        _clients.Remove(client);
+        _usedAt = _time.GetTimestamp();
+    }
+
+    /// <summary>Answers what is under way, writes a checkpoint, and gives the share up.</summary>
+    public Task StopAsync()
+    {
+        _isStopping = true;
+        Wake();
+        return _running ?? Task.CompletedTask;
+    }
+
+    private async Task RunAsync()
+    {
+        await Task.Yield();
+        using ITimer timer = _time.CreateTimer(_ => Wake(), null, s_tick, s_tick);
+        for (TimeSpan pause = s_tick; IsWanted; )
+        {
+            long began = _time.GetTimestamp();
+            bool hasFailed = !await TryServeAsync();
+            pause =
+                !hasFailed || _time.GetElapsedTime(began) > s_longestPause
+                    ? s_tick
+                    : TimeSpan.FromTicks(Math.Min(2 * pause.Ticks, s_longestPause.Ticks));
+            for (long ended = _time.GetTimestamp(); hasFailed && IsWanted && _time.GetElapsedTime(ended) < pause; )
+            {
+                await _woken.Task;
+            }
+        }
+
+        Ended?.Invoke();
+    }
+
+    private async Task<bool> TryServeAsync()
+    {
+        try
+        {
+            ShareVolume volume = await ShareVolume.OpenAsync(context.Core, uuid, default);
+            try
+            {
+                await ServeAsync(volume);
+                return true;
+            }
+            catch (Exception) when (volume.IsLost)
+            {
+                return true; // a fenced gateway's reads and writes fail, which says nothing about the share
+            }
+            finally
+            {
+                SetRoute(null, null);
+                await volume.CloseAsync();
+            }
+        }
+        catch (ShareDamagedException e)
+        {
+            context.Problems.NoteDamage(uuid, _name, $"it cannot be mounted: {e.Message}");
+        }
+        catch (Exception e)
+            when (e is ShareStoppedException { InnerException: null } or IOException or MalformedDataException
+                || ClusterFailure.Is(e)
+            )
+        {
+            _hasRunOutOfRoom = e is ShareStoppedException { IsOutOfRoom: true };
+            context.Problems.NoteUnserved(uuid, _name, e.Message);
+        }
+#pragma warning disable CA1031 // it is logged, and the other shares and volumes are served on
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            context.Problems.NoteFailure(uuid, _name, e is ShareStoppedException ? e.InnerException! : e);
+        }
+
+        return false;
+    }
+
+    private async Task ServeAsync(ShareVolume volume)
+    {
+        bool isMoving = false;
+        _name = volume.Session.Info.Name.ToString();
+        volume.Changed += Wake;
+        volume.Session.ReconnectAsked += () => isMoving = true;
+        while (!volume.IsOwned)
+        {
+            if (!IsWanted || isMoving || volume.IsLost)
+            {
+                return;
+            }
+
+            SetRoute(HasStalled ? null : volume.Holder, null);
+            _tickedAt = _time.GetTimestamp();
+            await _woken.Task;
+            volume.Tick();
+        }
+
+        SetRoute(null, null);
+        using ShareTenure tenure = await ShareTenure.StartAsync(context, volume, _hasRunOutOfRoom);
+        _hasRunOutOfRoom = false;
+        context.Problems.NoteServed(uuid, volume.Incarnation);
+        SetRoute(null, tenure);
+        while (IsWanted && !isMoving && !volume.IsLost && tenure.Failure is null)
+        {
+            await _woken.Task;
+            tenure.Tick();
+        }
+
+        await (tenure.Failure is { } failure ? Task.FromException(failure) : tenure.EndInOrderAsync());
+    }
+
+    private void Wake()
+    {
+        (TaskCompletionSource woken, _woken) = (_woken, new(TaskCreationOptions.RunContinuationsAsynchronously));
+        woken.SetResult();
+    }
+
+    private void SetRoute(string? holder, ShareTenure? tenure)
+    {
+        if (holder != _holder || tenure != Tenure)
+        {
+            bool wasRouted = _holder is not null || Tenure is not null;
+            (_holder, Tenure) = (holder, tenure);
+            foreach (IShareClient client in _clients.ToList())
+            {
+                if (!wasRouted || client.TryWaitAgain())
+                {
+                    Route(client);
+                }
+                else
+                {
+                    Detach(client);
+                }
+            }
+        }
+    }
+
+    private void Route(IShareClient client)
+    {
+        if (Tenure is not null)
+        {
+            client.Serve(Tenure);
+        }
+        else if (_holder is not null)
+        {
+            context.Problems.NoteRelayed(uuid);
+            client.RelayTo(_holder);
+        }
+    }
+}

@@ -1,0 +1,198 @@
+using Storage.Block;
+using Storage.Files;
+using Storage.Gateway;
+using Storage.Messaging;
+using Storage.Nfs;
+using Storage.Reactor;
+using Storage.Volumes;
+using Storage.Wire;
+
+namespace Storage.Shares;
+
+/// <summary>A share's mounted file system and its NFS server, from when a gateway takes the volume's lock until it loses
+/// it. While the lock is not confirmed, no call begins and none is answered, not even from memory: another gateway may
+/// have given a client's lock away by then.</summary>
+public sealed class ShareTenure : INfsHost, IDisposable
+{
+    private static readonly TimeSpan s_withoutRoom = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_longestTick = TimeSpan.FromSeconds(0.5);
+    private static readonly TimeSpan s_lastAnswers = TimeSpan.FromSeconds(1);
+
+    private readonly ShareVolume _volume;
+    private readonly ShareFileSystem _files;
+    private readonly TimeProvider _time;
+    private NfsServer _server = null!;
+    private TaskCompletionSource? _changed;
+    private long _tickedAt;
+    private int _calls;
+    private bool _isEnding;
+
+    private ShareTenure(ShareVolume volume, ShareFileSystem files, TimeProvider time)
+    {
+        (_volume, _files, _time, _tickedAt) = (volume, files, time, time.GetTimestamp());
+        files.Stopped += reason =>
+        {
+            Failure = reason;
+            OnChanged();
+        };
+        volume.Changed += OnChanged;
+    }
+
+    /// <summary>What the volume's header said when it was last read.</summary>
+    public VolumeInfo Info => _volume.Session.Info;
+
+    /// <summary>The share's NFS server.</summary>
+    public NfsServer Server => _server;
+
+    string INfsHost.Name => Info.Name.ShortName;
+
+    IReadOnlyList<VolumeSnapshot> INfsHost.Snapshots =>
+        [.. Info.Snapshots.Visible.Where(one => one.State == SnapshotState.Ready)];
+
+    /// <summary>Why the file system has stopped; null while it runs.</summary>
+    internal ShareStoppedException? Failure { get; private set; }
+
+    /// <summary>It has work although no client may be connected.</summary>
+    internal bool IsBusy => _server.Clients > 0 || _server.IsInGrace || _files.IsReclaiming;
+
+    /// <inheritdoc cref="NfsServer.HandleAsync"/>
+    public async ValueTask HandleAsync(BufferSegment record, ShareGrant grant, XdrWriter reply)
+    {
+        await WhenOwnedAsync(isNew: true);
+        _calls++;
+        try
+        {
+            await _server.HandleAsync(record, grant, reply);
+            await WhenOwnedAsync(isNew: false);
+        }
+        catch (Exception e) when (e is not (MalformedDataException or ShareStoppedException))
+        {
+            // What is in memory can no longer be trusted. The next mount begins with what is durable.
+            _files.Stop(e);
+            throw new ShareStoppedException(e.Message, e);
+        }
+        finally
+        {
+            _calls--;
+        }
+    }
+
+    /// <summary>Stops at once. Calls under way get no answer.</summary>
+    public void Dispose()
+    {
+        _files.Dispose();
+        _server?.Dispose();
+    }
+
+    Task INfsHost.RefreshSnapshotsAsync() => _volume.RefreshAsync();
+
+    async ValueTask<ShareDisk?> INfsHost.OpenSnapshotAsync(ulong id)
+    {
+        try
+        {
+            return await _volume.OpenSnapshotAsync(id) is { } snapshot ? new ShareDisk(snapshot) : null;
+        }
+        catch (Exception e) when (ClusterFailure.Is(e))
+        {
+            throw new ShareDamagedException(e.Message); // for this snapshot only, and only until the next try
+        }
+    }
+
+    void INfsHost.Count(VolumeOperation operation, int bytes, FileError error, TimeSpan took)
+    {
+        // A file's mode or a full share are no failures of the volume.
+        if (error is FileError.None or FileError.Io)
+        {
+            _volume.Session.Count(operation, bytes, error == FileError.None ? ResultCode.Ok : ResultCode.IoError, took);
+        }
+    }
+
+    /// <summary>Mounts the share, whose lock the gateway holds.</summary>
+    /// <exception cref="ShareDamagedException">The share cannot be mounted.</exception>
+    /// <exception cref="ShareStoppedException">The volume takes no write.</exception>
+    internal static async ValueTask<ShareTenure> StartAsync(
+        ShareContext context,
+        ShareVolume volume,
+        bool hasRunOutOfRoom
+    )
+    {
+        VolumeStore store = context.Core.Store;
+        VolumeInfo info = volume.Session.Info;
+        var options = new MountOptions(store.Time, store.Random, context.Cache)
+        {
+            Incarnation = volume.Incarnation,
+            RefusesChangesFor = hasRunOutOfRoom ? s_withoutRoom : TimeSpan.Zero,
+            Damaged = problem =>
+            {
+                if (!volume.IsLost)
+                {
+                    context.Problems.NoteDamage(info.Uuid, info.Name.ToString(), problem, volume.Incarnation);
+                }
+            },
+        };
+        ShareFileSystem files = await ShareFileSystem.MountAsync(
+            new ShareDisk(volume.Limited, volume.Unlimited),
+            options
+        );
+        var tenure = new ShareTenure(volume, files, store.Time);
+        try
+        {
+            tenure._server = await NfsServer.StartAsync(files, tenure, options, context.Lease());
+            return tenure;
+        }
+        catch
+        {
+            tenure.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>To be called a few times a second.</summary>
+    internal void Tick()
+    {
+        // Leases do not run while the gateway or the cluster stands still, because clients cannot renew them then.
+        TimeSpan passed = _time.GetElapsedTime(_tickedAt);
+        _tickedAt = _time.GetTimestamp();
+        if (_volume.IsOwned && Failure is null)
+        {
+            _files.Tick();
+            _server.Tick(passed < s_longestTick ? passed : s_longestTick);
+        }
+    }
+
+    /// <summary>Answers the calls under way, which a successor could not tell from new ones, and writes a checkpoint.
+    /// </summary>
+    internal async Task EndInOrderAsync()
+    {
+        _isEnding = true;
+        for (
+            long began = _time.GetTimestamp();
+            _calls > 0 && _volume.IsOwned && _time.GetElapsedTime(began) < s_lastAnswers;
+
+        )
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(5), _time);
+        }
+
+        await (_volume.IsOwned && _calls == 0 ? _files.UnmountAsync() : Task.CompletedTask);
+    }
+
+    private async ValueTask WhenOwnedAsync(bool isNew)
+    {
+        while (Failure is null && (!_volume.IsOwned || (isNew && _isEnding)))
+        {
+            await (_changed ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+        }
+
+        if (Failure is { } reason)
+        {
+            throw new ShareStoppedException(reason.Message);
+        }
+    }
+
+    private void OnChanged()
+    {
+        (TaskCompletionSource? changed, _changed) = (_changed, null);
+        changed?.SetResult();
+    }
+}
