@@ -52,6 +52,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Lists the shares of all pools.</summary>
     public ShareListing ShareListing => field ??= new(context);
 
+    /// <summary>Checks, salvages and adopts shares.</summary>
+    public ShareRepairService ShareRepair => field ??= new(context);
+
     /// <summary>Says who is admitted to a share.</summary>
     public ShareAccessService ShareAccess => field ??= new(context);
 

@@ -18,6 +18,15 @@ internal sealed class Progress(string verb) : IDisposable
         }
     }
 
+    /// <summary>Shows every hundredth number of files, for work whose whole is not known.</summary>
+    public void ReportFiles(long files)
+    {
+        if (_shows && files % 100 == 0)
+        {
+            Console.Error.Write($"\r{verb}: {Amount.Count(files)} files ");
+        }
+    }
+
     /// <summary>Clears the line, so that a result can be printed there.</summary>
     public static void ClearLine()
     {

@@ -20,7 +20,10 @@ internal static class ShareCommands
             ShareAccessCommands.Allow(),
             ShareAccessCommands.Deny(),
             Resize(),
-            Remove()
+            Remove(),
+            NativeCommand.IsRunning ? null : ShareRepairCommands.Check(),
+            NativeCommand.IsRunning ? null : ShareRepairCommands.Salvage(),
+            NativeCommand.IsRunning ? null : ShareRepairCommands.Adopt()
         );
 
     public static Argument<string> Name() =>

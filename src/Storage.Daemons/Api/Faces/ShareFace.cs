@@ -24,6 +24,9 @@ internal sealed class ShareFace(ApiCalls calls) : ShareApi.ShareApiBase
     public override Task<Share> ResizeShare(ResizeShareRequest request, ServerCallContext context) =>
         calls.RunAsync<ResizeShareRequest, Share>(request, context, services => services.Shares.ResizeAsync);
 
+    public override Task<Share> AdoptShare(AdoptShareRequest request, ServerCallContext context) =>
+        calls.RunAsync<AdoptShareRequest, Share>(request, context, services => services.ShareRepair.AdoptAsync);
+
     public override Task<VolumeRemovalResult> RemoveShare(RemoveShareRequest request, ServerCallContext context) =>
         calls.RunAsync<RemoveShareRequest, VolumeRemovalResult>(request, context, services =>
             services.Shares.RemoveAsync
