@@ -33,6 +33,12 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         await PressAsync("target rm&volume=knob", "Done", "not exported any more");
         await PressAsync("volume rm&volume=knob", "Done", "stays in the trash");
         await PressAsync("volume trash purge&volume=knob", "Done", "volume knob is gone");
+        await PressAsync("share create&name=folder&size=32MiB&network=10.0.0.0/24", "Done", "sudo mount -t nfs");
+        await PressAsync("share allow&volume=folder&network=10.1.0.1&read-only=on", "Done", "10.1.0.1/32 (read-only)");
+        await PressAsync("share deny&volume=folder&network=10.0.0.0/24", "Done", "admits 10.1.0.1/32");
+        Assert.Contains("/mnt/folder", await _browser.GetStringAsync("/shares"));
+        await PressAsync("share rm&volume=folder", "Done", "stays in the trash");
+        await PressAsync("volume trash purge&volume=folder", "Done", "volume folder is gone");
         await PressAsync("job cancel&id=none", "Failed", "no id of a job");
 
         await PressAsync("s3 user create&name=knob", "Done", "secret key");
