@@ -4,7 +4,11 @@ namespace Storage.MappedVolumes;
 /// <param name="Volume">The volume's name.</param>
 /// <param name="Disk">The kernel's name of the disk; null if it has none.</param>
 /// <param name="RemoveAsync">Ends its server and removes the disk, whose requests then fail.</param>
-internal sealed record SupervisedDevice(string Volume, string? Disk, Func<Task> RemoveAsync);
+internal sealed record SupervisedDevice(string Volume, string? Disk, Func<Task> RemoveAsync)
+{
+    /// <summary>For a share, which has no disk: does what <see cref="IContainerHost.UnmountAsync"/> does.</summary>
+    public Func<Task<string?>>? UnmountShareAsync { get; init; }
+}
 
 /// <summary>
 /// What a supervisor does when it is told to end because its host shuts down. Its devices cannot wait for the next
@@ -57,10 +61,15 @@ internal sealed class HostShutdown(IContainerHost host, TimeProvider time, Actio
 
     private async Task WaitUntilUnusedAsync(SupervisedDevice device, Task overdue)
     {
-        string? use = "being unmounted";
-        while (device.Disk is { } disk && !overdue.IsCompleted)
+        if (device is { Disk: null, UnmountShareAsync: null })
         {
-            Task<string?> attempt = host.UnmountAsync(disk);
+            return;
+        }
+
+        string? use = "being unmounted";
+        while (!overdue.IsCompleted)
+        {
+            Task<string?> attempt = device.UnmountShareAsync?.Invoke() ?? host.UnmountAsync(device.Disk!);
             if (await Task.WhenAny(attempt, overdue) == attempt && (use = await attempt) is null)
             {
                 return;
@@ -69,10 +78,8 @@ internal sealed class HostShutdown(IContainerHost host, TimeProvider time, Actio
             await Task.WhenAny(Task.Delay(s_poll, time), overdue);
         }
 
-        if (device.Disk is not null)
-        {
-            warn($"/dev/{device.Disk} of volume {device.Volume} is still {use}, and fails now");
-        }
+        string what = device.Disk is null ? "share" : $"/dev/{device.Disk} of volume";
+        warn($"{what} {device.Volume} is still {use}, and fails now");
     }
 
     private async Task RemoveAsync(SupervisedDevice device)

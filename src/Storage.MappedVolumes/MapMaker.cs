@@ -112,8 +112,8 @@ internal sealed class MapMaker(
         return map;
     }
 
-    // Two machines of one host name must not take each other's lock for their own.
-    private static string MachineSuffix() =>
+    /// <summary>Two machines of one host name must not take each other's locks for their own.</summary>
+    public static string MachineSuffix() =>
         KernelFiles.TryRead("/etc/machine-id") is { Length: >= 8 } id ? $" ({id[..8]})" : "";
 
     /// <summary>Makes a map's disk and links, or makes them work again.</summary>

@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using Storage.MappedVolumes.Servers;
+using Storage.MappedVolumes.Shares;
 using Storage.MappedVolumes.Transports;
 
 namespace Storage.MappedVolumes;
@@ -59,9 +60,14 @@ public sealed class MapSupervisor
     // A map that has no device and has not asked belongs to a mapper which starts the server by itself.
     private static bool NeedsServer(MapFolder map)
     {
-        if (LocalKernels.Of(map.Record.Via) is not { } kernel || map.IsStopping || ServerLock.Inspect(map).IsRunning)
+        if (map.IsStopping || ServerLock.Inspect(map).IsRunning)
         {
             return false;
+        }
+
+        if (LocalKernels.Of(map.Record.Via) is not { } kernel)
+        {
+            return map.Record.Mount is { } mount && (map.HasAskedSupervisor || new NfsKernel().IsUsed(mount.Port));
         }
 
         MapStatus status = map.Status;
@@ -83,6 +89,14 @@ public sealed class MapSupervisor
             select new SupervisedDevice(map.Record.Volume, driver.Inspect(map).Disk, () =>
                 driver.DisconnectAsync(map, CancellationToken.None)
             ),
+            .. from map in _registry.ListMounts()
+            where map.HasAskedSupervisor || served.Contains(map.Location)
+            select new SupervisedDevice(map.Record.Volume, null, () =>
+                ServedDriver.EndServerAsync(map, CancellationToken.None)
+            )
+            {
+                UnmountShareAsync = () => ContainerHost.UnmountShareAsync(map.Record.Mount!.Port),
+            },
         ];
 
     private void Poll()

@@ -1,4 +1,5 @@
 using Storage.Hosting;
+using Storage.MappedVolumes.Servers;
 
 namespace Storage.MappedVolumes;
 
@@ -38,6 +39,19 @@ public sealed record MapperOptions
 
     /// <summary>Told of what does not stop a request, on any thread.</summary>
     public Action<string> Warn { get; init; } = static _ => { };
+
+    internal IServerLauncher NewLauncher() =>
+        UsesExternalServers ? new ExternalLauncher(new MapRegistry("/", Folder, Warn)) : new ServerLauncher(this);
+
+    /// <summary>Has the machine release a new map or mount at shutdown, and restore a persistent one at boot.</summary>
+    internal void ActivateBootUnit(MapRegistry registry, bool isPersistent)
+    {
+        bool hasBootUnit = UsesSystemd && !UsesExternalServers && registry.IsDefault;
+        if (!(hasBootUnit && BootUnit.TryActivate(isPersistent)) && isPersistent)
+        {
+            Warn($"{BootUnit.Name} cannot run here: let this machine run 'storage mapper start' at boot");
+        }
+    }
 
     private static string FullPath(string folder) => Path.TrimEndingDirectorySeparator(Path.GetFullPath(folder));
 }

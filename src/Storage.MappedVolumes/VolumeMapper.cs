@@ -46,9 +46,7 @@ public sealed class VolumeMapper
     {
         RequireRoot();
         var cluster = new MapCluster(options.Warn);
-        IServerLauncher launcher = options.UsesExternalServers
-            ? new ExternalLauncher(new MapRegistry("/", options.Folder, options.Warn))
-            : new ServerLauncher(options);
+        IServerLauncher launcher = options.NewLauncher();
         return new VolumeMapper(
             options,
             "/",
@@ -91,8 +89,8 @@ public sealed class VolumeMapper
         {
             throw new MapException(
                 MapProblem.Invalid,
-                $"volume {info.Name} is a share, so it cannot be mapped as a disk: mount it by NFS, as 'storage share "
-                    + $"info {info.Name}' shows."
+                $"volume {info.Name} is a share, so it cannot be mapped as a disk: use 'storage share mount', or mount "
+                    + $"it by NFS as 'storage share info {info.Name}' shows."
             );
         }
 
@@ -140,12 +138,7 @@ public sealed class VolumeMapper
             );
         }
 
-        bool hasBootUnit = _options is { UsesSystemd: true, UsesExternalServers: false } && _registry.IsDefault;
-        if (!(hasBootUnit && BootUnit.TryActivate(request.IsPersistent)) && request.IsPersistent)
-        {
-            _options.Warn($"{BootUnit.Name} cannot run here: let this machine run 'storage mapper start' at boot");
-        }
-
+        _options.ActivateBootUnit(_registry, request.IsPersistent);
         return Describe(map);
     }
 
@@ -236,26 +229,8 @@ public sealed class VolumeMapper
     /// <param name="patience">How long to try again while a cluster does not answer.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>A message for each map that has failed.</returns>
-    public Task<IReadOnlyList<string>> RestoreAsync(TimeSpan patience, CancellationToken cancellation)
-    {
-        long began = Stopwatch.GetTimestamp();
-        return ForEachAsync(AllRecords(), async record =>
-        {
-            while (true)
-            {
-                try
-                {
-                    await RestoreOneAsync(record, cancellation);
-                    return;
-                }
-                catch (MapException e)
-                    when (e.Problem == MapProblem.Unreachable && Stopwatch.GetElapsedTime(began) < patience)
-                {
-                    await Task.Delay(10 * s_poll, cancellation);
-                }
-            }
-        });
-    }
+    public Task<IReadOnlyList<string>> RestoreAsync(TimeSpan patience, CancellationToken cancellation) =>
+        RestoreEachAsync(AllRecords(), RestoreOneAsync, patience, cancellation);
 
     /// <summary>Unmounts and unmaps all volumes for a shutdown, by force where a device stays in use. Persistent maps
     /// stay persistent.</summary>
@@ -288,7 +263,33 @@ public sealed class VolumeMapper
         }
     }
 
-    private static async Task<IReadOnlyList<string>> ForEachAsync(
+    internal static Task<IReadOnlyList<string>> RestoreEachAsync(
+        IEnumerable<MapRecord> records,
+        Func<MapRecord, CancellationToken, Task> restore,
+        TimeSpan patience,
+        CancellationToken cancellation
+    )
+    {
+        long began = Stopwatch.GetTimestamp();
+        return ForEachAsync(records, async record =>
+        {
+            while (true)
+            {
+                try
+                {
+                    await restore(record, cancellation);
+                    return;
+                }
+                catch (MapException e)
+                    when (e.Problem == MapProblem.Unreachable && Stopwatch.GetElapsedTime(began) < patience)
+                {
+                    await Task.Delay(10 * s_poll, cancellation);
+                }
+            }
+        });
+    }
+
+    internal static async Task<IReadOnlyList<string>> ForEachAsync(
         IEnumerable<MapRecord> records,
         Func<MapRecord, Task> work
     )
@@ -305,7 +306,7 @@ public sealed class VolumeMapper
                 }
                 catch (Exception e) when (Failures.Describe(e) is { } reason)
                 {
-                    return $"volume {record.Volume}: {reason}";
+                    return $"{(record.Mount is null ? "volume" : "share")} {record.Volume}: {reason}";
                 }
                 finally
                 {

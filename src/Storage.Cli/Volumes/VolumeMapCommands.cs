@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using System.Text.Json;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Cli.Shares;
 using Storage.MappedVolumes;
 using Storage.MappedVolumes.Servers;
 
@@ -143,14 +144,30 @@ internal static class VolumeMapCommands
             "What this machine runs for its mapped volumes: at boot, at shutdown, and for each device.",
             new Verb(
                 "start",
-                "Maps the persistent volumes, and starts the servers that other maps have lost.",
+                "Restores the persistent maps and mounts, and starts the servers that others have lost.",
                 "storage mapper start"
-            ).Does(async (_, cancellation) => Report(await Mapper.RestoreAsync(s_clusterAtBoot, cancellation))),
+            ).Does(
+                async (_, cancellation) =>
+                    Report([
+                        .. (
+                            await Task.WhenAll(
+                                Mapper.RestoreAsync(s_clusterAtBoot, cancellation),
+                                ShareMountCommands.Mounter.RestoreAsync(s_clusterAtBoot, cancellation)
+                            )
+                        ).SelectMany(failures => failures),
+                    ])
+            ),
             new Verb(
                 "stop",
-                "Unmounts and unmaps all volumes, by force if need be. Persistent maps stay persistent.",
+                "Unmounts all shares and unmaps all volumes, by force if need be. What is persistent stays so.",
                 "storage mapper stop"
-            ).Does(async (_, cancellation) => Report(await Mapper.ReleaseAllAsync(cancellation))),
+            ).Does(
+                async (_, cancellation) =>
+                    Report([
+                        .. await ShareMountCommands.Mounter.ReleaseAllAsync(cancellation),
+                        .. await Mapper.ReleaseAllAsync(cancellation),
+                    ])
+            ),
             Run(),
             Serve()
         );

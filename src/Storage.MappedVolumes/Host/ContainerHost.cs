@@ -1,4 +1,5 @@
 using Storage.Machine;
+using Storage.MappedVolumes.Shares;
 
 namespace Storage.MappedVolumes.Host;
 
@@ -53,6 +54,35 @@ internal sealed class ContainerHost : IContainerHost
             }
 
             return BlockDevices.FindUser(disk);
+        });
+
+    /// <summary>Does for the share behind a relay's port what <see cref="UnmountAsync"/> does for a disk.</summary>
+    public static Task<string?> UnmountShareAsync(int port) =>
+        InThreadAsync(() =>
+        {
+            try
+            {
+                foreach (
+                    RelayMount mount in RelayMount
+                        .ReadAll("/proc/1/mountinfo")
+                        .Where(one => one.RelayPort == port)
+                        .Reverse()
+                )
+                {
+                    if (
+                        Run("umount", "--internal-only", "--no-canonicalize", mount.Path) is { ExitCode: not 0 } refusal
+                    )
+                    {
+                        return $"mounted ({refusal.Errors})";
+                    }
+                }
+            }
+            catch (OperatorException e)
+            {
+                return $"mounted ({e.Message})";
+            }
+
+            return new NfsKernel().IsUsed(port) ? "mounted in a container" : null;
         });
 
     public Task SyncAsync() => new BlockDevices().SyncAsync();

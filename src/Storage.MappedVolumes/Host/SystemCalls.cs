@@ -55,6 +55,30 @@ internal static partial class SystemCalls
         Check(Mount("storage", folder, "fuse.storage", flags, options), $"cannot mount FUSE at {folder}");
     }
 
+    /// <summary>Mounts the NFS server of 127.0.0.1 that the options name. It waits until that server answers.</summary>
+    /// <exception cref="IoException">The kernel refuses.</exception>
+    public static void MountNfs(string folder, uint flags, string options) =>
+        Check(Mount("127.0.0.1:/", folder, "nfs4", flags, options), $"cannot mount NFS 4.2 at {folder}");
+
+    /// <summary>Unmounts a folder. With force, the calls under way fail, and a busy mount is detached.</summary>
+    /// <returns>False if it is busy.</returns>
+    /// <exception cref="IoException">The kernel refuses.</exception>
+    public static bool TryUnmount(string folder, bool force)
+    {
+        const int ForceAndDetach = 1 | 2; // MNT_FORCE | MNT_DETACH
+        int error = Unmount(folder, force ? ForceAndDetach : 0) < 0 ? Marshal.GetLastPInvokeError() : 0;
+        return error is 0 or IoError.Busy ? error == 0 : throw new IoException(error, $"cannot unmount {folder}");
+    }
+
+    /// <summary>An absolute path with all its links followed; null if it leads nowhere.</summary>
+    public static string? TryResolve(string path)
+    {
+        Span<byte> resolved = stackalloc byte[4096]; // PATH_MAX
+        return RealPath(path, resolved) == 0
+            ? null
+            : System.Text.Encoding.UTF8.GetString(resolved[..resolved.IndexOf((byte)0)]);
+    }
+
     /// <summary>Takes a mount away, if there is one. Its open files stay usable.</summary>
     public static void TryDetachMount(string folder)
     {
@@ -139,8 +163,11 @@ internal static partial class SystemCalls
     [LibraryImport("libc", EntryPoint = "mount", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Mount(string source, string target, string type, nuint flags, string options);
 
-    [LibraryImport("libc", EntryPoint = "umount2", StringMarshalling = StringMarshalling.Utf8)]
+    [LibraryImport("libc", EntryPoint = "umount2", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Unmount(string target, int flags);
+
+    [LibraryImport("libc", EntryPoint = "realpath", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial nint RealPath(string path, Span<byte> resolved);
 
     [LibraryImport("libc", EntryPoint = "socket", SetLastError = true)]
     private static partial int Socket(int family, int type, int protocol);

@@ -65,7 +65,8 @@ internal sealed record MapFolder(string Location, MapRecord Record)
     public static MapRecord? TryReadRecord(string path)
     {
         MapRecord? record = UnlessRemoved(() => JsonFile.TryRead(path, MapJson.Default.MapRecord));
-        JsonFile.CheckVersion(path, record?.Version ?? MapRecord.FormatVersion, MapRecord.FormatVersion);
+        int known = record?.Mount is null ? MapRecord.FormatVersion : MapRecord.MountVersion;
+        JsonFile.CheckVersion(path, record?.Version ?? known, known);
         return record;
     }
 

@@ -9,6 +9,9 @@ internal sealed record MapRecord
 {
     public const int FormatVersion = 1;
 
+    /// <summary>The version of a share's record, which older releases must not take for a disk's.</summary>
+    public const int MountVersion = 2;
+
     public int Version { get; init; } = FormatVersion;
 
     public required string ClusterFolder { get; init; }
@@ -48,9 +51,15 @@ internal sealed record MapRecord
     /// <summary>The map has a link under <c>/dev/storage</c>, because no other map had that path.</summary>
     public bool HasNameLink { get; init; }
 
+    /// <summary>Where a share is mounted; null for a disk.</summary>
+    public MountRecord? Mount { get; init; }
+
     /// <summary>Names the map's folder, files and link. A volume or snapshot has one map on a machine.</summary>
     [JsonIgnore]
-    public string Key => SnapshotId == 0 ? $"{Uuid}" : $"{Uuid}-{SnapshotId}";
+    public string Key =>
+        Mount is not null ? KeyOfMount(Uuid)
+        : SnapshotId == 0 ? $"{Uuid}"
+        : $"{Uuid}-{SnapshotId}";
 
     [JsonIgnore]
     public VolumeName Name => VolumeName.Parse(Volume);
@@ -59,8 +68,21 @@ internal sealed record MapRecord
     [JsonIgnore]
     public string Identifier => Name.Snapshot is { } snapshot ? $"id:{Uuid}@{snapshot}" : $"id:{Uuid}";
 
+    public static string KeyOfMount(Guid share) => $"share-{share}";
+
     /// <summary>Whether a header is that of the mapped volume or snapshot.</summary>
     public bool Matches(VolumeInfo info) => info.Uuid == Uuid && (info.Snapshot?.Id ?? 0) == SnapshotId;
+}
+
+/// <summary>How a share is mounted.</summary>
+/// <param name="Path">The mount point, without links.</param>
+/// <param name="Flags">Flags of mount(2).</param>
+/// <param name="Options">Further options of the NFS client.</param>
+internal sealed record MountRecord(string Path, uint Flags, string Options)
+{
+    /// <summary>Where each of its relays listens, since a mount cannot change its port; 0 in a persistent record.
+    /// </summary>
+    public int Port { get; init; }
 }
 
 /// <summary>What a map's transport has noted about it.</summary>

@@ -52,7 +52,11 @@ internal sealed class MapRegistry(string root, string folder, Action<string> war
 
     public MapFolder? Find(string key) => MapFolder.TryOpen(Path.Combine(Folder, key));
 
-    public List<MapFolder> List() => ReadAll(Folder, "*", MapFolder.TryOpen);
+    /// <summary>The maps of disks.</summary>
+    public List<MapFolder> List() => ReadAll(Folder, "*", MapFolder.TryOpen).FindAll(map => map.Record.Mount is null);
+
+    /// <summary>The mounts of shares.</summary>
+    public List<MapFolder> ListMounts() => ReadAll(Folder, "share-*", MapFolder.TryOpen);
 
     /// <summary>Writes a new map's record, and decides whether the map gets the link for its name. A persistent
     /// map keeps its link while it is absent: otherwise the order at boot would decide which volume fstab mounts.
@@ -65,6 +69,7 @@ internal sealed class MapRegistry(string root, string folder, Action<string> war
         {
             HasNameLink =
                 IsDefault
+                && record.Mount is null
                 && !List()
                     .Select(other => other.Record)
                     .Concat(ListPersistent())
@@ -93,7 +98,9 @@ internal sealed class MapRegistry(string root, string folder, Action<string> war
 
     public bool IsPersistent(string key) => IsDefault && File.Exists(PersistentFile(key));
 
-    public List<MapRecord> ListPersistent() => IsDefault ? ReadAll(_persistent, "*.json", MapFolder.TryReadRecord) : [];
+    public List<MapRecord> ListPersistent() => ReadPersistent("*.json").FindAll(record => record.Mount is null);
+
+    public List<MapRecord> ListPersistentMounts() => ReadPersistent("share-*.json");
 
     public void Persist(MapRecord record)
     {
@@ -125,6 +132,9 @@ internal sealed class MapRegistry(string root, string folder, Action<string> war
         file.Dispose();
         return null;
     }
+
+    private List<MapRecord> ReadPersistent(string pattern) =>
+        IsDefault ? ReadAll(_persistent, pattern, MapFolder.TryReadRecord) : [];
 
     private string PersistentFile(string key) => Path.Combine(_persistent, key + ".json");
 

@@ -4,6 +4,7 @@ using Storage.Client;
 using Storage.Gateway;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
+using Storage.MappedVolumes.Shares;
 using Storage.Reactor;
 using Storage.Services;
 using Storage.Volumes;
@@ -13,6 +14,7 @@ namespace Storage.MappedVolumes.Servers;
 /// <summary>
 /// The process that serves one mapped volume to ublk, NBD or FUSE. It opens the volume once. Whatever
 /// would need more ends the process: the kernel keeps the disk and its requests, and the next server takes both over.
+/// For a mounted share the process is a <see cref="RelayServer"/>.
 /// </summary>
 public sealed class MapServer
 {
@@ -46,14 +48,17 @@ public sealed class MapServer
     public static async Task<int> RunAsync(string folder)
     {
         MemoryGuard.Protect(Log);
-        if (MapFolder.TryOpen(folder) is not { } map || LocalKernels.Of(map.Record.Via) is not { } kernel)
+        if (
+            MapFolder.TryOpen(folder) is not { } map
+            || (map.Record.Mount is null && LocalKernels.Of(map.Record.Via) is null)
+        )
         {
             Log($"{folder} has no map that needs a server");
             return StaysAway;
         }
 
         s_logPrefix = $"{map.Record.Volume}: ";
-        if (kernel.Transport == MapTransport.Fuse && !FuseKeeper.TryAdopt(map))
+        if (map.Record.Via == MapTransport.Fuse && !FuseKeeper.TryAdopt(map))
         {
             Log("this process does not have the map's FUSE connection; 'storage volume map' starts the server");
             return StaysAway;
@@ -84,7 +89,13 @@ public sealed class MapServer
             s_watch,
             s_watch
         );
-        return await new MapServer(map, kernel, held, signalled.Token).RunAsync();
+        if (LocalKernels.Of(map.Record.Via) is { } kernel)
+        {
+            return await new MapServer(map, kernel, held, signalled.Token).RunAsync();
+        }
+
+        await RelayServer.RunAsync(map, held, signalled.Token);
+        return map.IsStopping ? StaysAway : StartsAgain;
 
         void OnSignal(PosixSignalContext signal)
         {

@@ -40,6 +40,12 @@ internal sealed class ServedDriver(ILocalKernel kernel, IServerLauncher launcher
             throw new MapException(MapProblem.Failed, loss);
         }
 
+        await StartServerAsync(map, launcher, cancellation);
+    }
+
+    /// <summary>Starts a map's server unless it runs, and waits until it serves.</summary>
+    public static async Task StartServerAsync(MapFolder map, IServerLauncher launcher, CancellationToken cancellation)
+    {
         map.IsStopping = false;
         if (!ServerLock.Inspect(map).IsRunning)
         {
@@ -88,6 +94,13 @@ internal sealed class ServedDriver(ILocalKernel kernel, IServerLauncher launcher
     // The server ends first: the kernel would wait for its requests, which never end while the cluster is away.
     public async Task DisconnectAsync(MapFolder map, CancellationToken cancellation)
     {
+        await EndServerAsync(map, cancellation);
+        await Task.Run(() => kernel.Remove(map), CancellationToken.None);
+    }
+
+    /// <summary>Ends a map's server for good.</summary>
+    public static async Task EndServerAsync(MapFolder map, CancellationToken cancellation)
+    {
         map.IsStopping = true;
         if (
             !await EndsAfterAsync(map, SystemCalls.Terminate, cancellation)
@@ -100,8 +113,6 @@ internal sealed class ServedDriver(ILocalKernel kernel, IServerLauncher launcher
                     + $"{map.Location}', and unmap again"
             );
         }
-
-        await Task.Run(() => kernel.Remove(map), CancellationToken.None);
     }
 
     // A server in another PID namespace cannot get a signal, but it watches its folder too.
