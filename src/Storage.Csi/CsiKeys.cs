@@ -12,6 +12,9 @@ internal static class CsiKeys
     /// <summary>In a class and in a volume's context: <c>true</c> if the volume is encrypted.</summary>
     public const string Encrypted = "encrypted";
 
+    /// <summary>In a volume's context and in the publish context: <c>true</c> if the volume is a share.</summary>
+    public const string Share = "share";
+
     /// <summary>In the publish context: <c>true</c> if the node is attached for reading only.</summary>
     public const string ReadOnly = "readOnly";
 }

@@ -17,6 +17,30 @@ internal sealed record VolumeAccess(Mode Mode, bool IsBlock, string? FileSystem)
     /// <summary>A second node may have the volume at the same time.</summary>
     public bool IsShared => Mode is Mode.MultiNodeReaderOnly or Mode.MultiNodeSingleWriter or Mode.MultiNodeMultiWriter;
 
+    /// <summary>Several nodes write files, which only a share allows.</summary>
+    public bool NeedsShare => !IsBlock && Mode == Mode.MultiNodeMultiWriter;
+
+    /// <summary>Says why a disk or a share cannot be used in this way; null if it can. Kubernetes names ext4 for every
+    /// claim, so the file system does not count for a share.</summary>
+    public string? WhyNotOf(bool isShare) =>
+        !isShare
+            ? (
+                NeedsShare
+                    ? "ext4 and XFS cannot be shared by nodes while one writes: ReadWriteMany needs a share, "
+                        + "which is a new claim or a clone of a share, or else volumeMode: Block"
+                    : null
+            )
+        : IsBlock ? "a share is no raw device: choose volumeMode: Filesystem"
+        : !IsShared ? "a share cannot be kept to one node: choose ReadWriteMany or ReadOnlyMany"
+        : null;
+
+    /// <summary>Says why a volume cannot be used in all of some ways; null if it can. A claim for a share may list
+    /// ReadWriteOnce beside a mode for many nodes, which is then the one that it is published with.</summary>
+    public static string? WhyNotAll(IReadOnlyList<VolumeAccess> uses, bool isShare) =>
+        uses.Where(use => !isShare || use.IsBlock || !uses.Any(other => other.IsShared))
+            .Select(use => use.WhyNotOf(isShare))
+            .FirstOrDefault(reason => reason is not null);
+
     /// <summary>Reads a request's capability.</summary>
     /// <exception cref="RpcException">It is missing, incomplete or not supported.</exception>
     public static VolumeAccess Of(VolumeCapability? capability) =>
@@ -41,9 +65,8 @@ internal sealed record VolumeAccess(Mode Mode, bool IsBlock, string? FileSystem)
             { AccessMode.Mode: var mode } when !Enum.IsDefined(mode) => $"the access mode {mode} is not known",
             { Mount.FsType: not ("" or Ext4 or Xfs) } =>
                 $"the file system {CsiErrors.Quote(capability.Mount.FsType)} is not supported: choose ext4 or xfs",
-            { Mount: not null, AccessMode.Mode: Mode.MultiNodeSingleWriter or Mode.MultiNodeMultiWriter } =>
-                "ext4 and XFS cannot be shared by nodes while one writes: choose ReadWriteOnce, or ReadWriteMany "
-                    + "with volumeMode: Block",
+            { Mount: not null, AccessMode.Mode: Mode.MultiNodeSingleWriter } =>
+                "a file system cannot have one writer and readers on other nodes: choose ReadWriteMany",
             _ => null,
         };
 }

@@ -4,7 +4,8 @@ using Mode = Storage.Csi.V1.VolumeCapability.Types.AccessMode.Types.Mode;
 
 namespace Storage.Csi.Controllers;
 
-/// <summary>Publishes volumes to nodes by attaching them, so that the cluster refuses every other client.</summary>
+/// <summary>Publishes volumes to nodes by attaching them, so that the cluster refuses every other client. A share is
+/// open to every node, so its publications are only noted.</summary>
 internal sealed class AttachmentCalls(ControllerCall call)
 {
     private const int MostNodes = 2;
@@ -19,24 +20,38 @@ internal sealed class AttachmentCalls(ControllerCall call)
             ?? throw CsiErrors.NotFound($"no node of this driver has the id {CsiErrors.Quote(request.NodeId)}");
         bool isReadOnly = request.Readonly || access.IsReadOnly;
         VolumeInfo volume = await call.GetAsync(id);
+        if (access.WhyNotOf(volume.IsShare) is { } reason)
+        {
+            throw CsiErrors.Invalid(reason);
+        }
+
         if (!volume.Attachments.Active.Any(attachment => attachment.Matches([node])))
         {
             RefuseSharing(volume, access, isReadOnly);
         }
 
         await VolumeNotes.AdoptAsync(call, volume);
-        await call.Services.Attachments.AttachAsync(
-            new()
-            {
-                Volume = id.Reference,
-                Node = node,
-                ReadOnly = isReadOnly,
-                LiveMigration = access.IsShared,
-            },
-            call.Caller,
-            call.Cancellation
-        );
         var response = new ControllerPublishVolumeResponse();
+        if (volume.IsShare)
+        {
+            await new SharePublications(call, volume).AddAsync(node);
+            response.PublishContext[CsiKeys.Share] = "true";
+        }
+        else
+        {
+            await call.Services.Attachments.AttachAsync(
+                new()
+                {
+                    Volume = id.Reference,
+                    Node = node,
+                    ReadOnly = isReadOnly,
+                    LiveMigration = access.IsShared,
+                },
+                call.Caller,
+                call.Cancellation
+            );
+        }
+
         if (isReadOnly)
         {
             response.PublishContext[CsiKeys.ReadOnly] = "true";
@@ -45,13 +60,22 @@ internal sealed class AttachmentCalls(ControllerCall call)
         return response;
     }
 
-    /// <summary>Always fences, because Kubernetes also unpublishes from a node that it has given up.</summary>
+    /// <summary>Always fences a disk, because Kubernetes also unpublishes from a node that it has given up.</summary>
     public async Task<ControllerUnpublishVolumeResponse> UnpublishAsync(ControllerUnpublishVolumeRequest request)
     {
         string? node = request.NodeId.Length == 0 ? "" : NodeId.NameOf(request.NodeId);
         try
         {
-            if (VolumeId.TryParse(request.VolumeId) is { } id && node is not null)
+            if (VolumeId.TryParse(request.VolumeId) is not { } id || node is null)
+            {
+                return new ControllerUnpublishVolumeResponse();
+            }
+
+            if (await call.FindAsync(id) is { IsShare: true } share)
+            {
+                await new SharePublications(call, share).RemoveAsync(node);
+            }
+            else
             {
                 await call.Services.Attachments.DetachAsync(
                     new()

@@ -9,15 +9,17 @@ internal sealed class CloneSource(ControllerCall call, VolumeOrder order)
     private const int Ext4Magic = 1080; // its offset
 
     /// <summary>Checks what the source's header shows, and chooses the clone's size in bytes.</summary>
-    /// <exception cref="RpcException">Only one of source and class is encrypted, or no size suits both.</exception>
+    /// <exception cref="RpcException">Only one of source and class is encrypted, or no size suits both, or the source
+    /// cannot be used as the claim wants.</exception>
     public long SizeOfCloneOf(VolumeInfo source) =>
-        source.DataOffset > 0 == order.Class.IsEncrypted
-            ? order.Range.Choose(source.UsableSize)
-            : throw CsiErrors.Invalid(
-                order.Class.IsEncrypted
-                    ? "the class is encrypted, but the source is not: choose a class without encryption"
-                    : "the source is encrypted, but the class is not: choose a class with the source's passphrase"
-            );
+        (VolumeAccess.WhyNotAll(order.Uses, source.IsShare) ?? (source.IsShare ? order.WhyNoShare : null)) is { } reason
+            ? throw CsiErrors.Invalid($"the source is a {(source.IsShare ? "share" : "disk")}, and {reason}")
+        : source.DataOffset > 0 == order.Class.IsEncrypted ? order.Range.Choose(source.UsableSize)
+        : throw CsiErrors.Invalid(
+            order.Class.IsEncrypted
+                ? "the class is encrypted, but the source is not: choose a class without encryption"
+                : "the source is encrypted, but the class is not: choose a class with the source's passphrase"
+        );
 
     /// <summary>Checks the source's passphrase and file system too.</summary>
     /// <returns>The clone's size in bytes, and its file system; null for a raw device, or if none is known.</returns>
@@ -36,7 +38,7 @@ internal sealed class CloneSource(ControllerCall call, VolumeOrder order)
             );
         }
 
-        if (order.Uses.All(use => use.IsBlock))
+        if (snapshot.IsShare || order.Uses.All(use => use.IsBlock))
         {
             return (size, null);
         }

@@ -108,7 +108,7 @@ internal sealed class ListCalls(ControllerCall call)
                 Volume = notes.Describe(volume, call.Options),
                 Status = new()
                 {
-                    PublishedNodeIds = { VolumeCalls.NodesOf(volume) },
+                    PublishedNodeIds = { await new VolumeCalls(call).NodesOfAsync(volume) },
                     VolumeCondition = VolumeCalls.ConditionOf(volume),
                 },
             };

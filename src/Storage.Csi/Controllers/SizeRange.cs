@@ -31,6 +31,7 @@ internal readonly record struct SizeRange(long Required, long Limit)
     public static long SmallestFor(IEnumerable<VolumeAccess> uses, string? classFileSystem) =>
         uses.Select(use =>
                 use.IsBlock ? Block
+                : use.NeedsShare ? Volumes.ShareCreation.SmallestSize
                 : (use.FileSystem ?? classFileSystem) == VolumeAccess.Xfs ? 300 * MiB
                 : 16 * MiB
             )

@@ -6,9 +6,6 @@ namespace Storage.Csi.Controllers;
 /// <summary>Describes, validates, grows and modifies volumes, and tells how much room there is for more.</summary>
 internal sealed class VolumeCalls(ControllerCall call)
 {
-    public static IEnumerable<string> NodesOf(VolumeInfo volume) =>
-        volume.Attachments.Active.Select(attachment => NodeId.Of(attachment.Name));
-
     public static VolumeCondition ConditionOf(VolumeInfo volume)
     {
         string? trouble = volume switch
@@ -22,13 +19,18 @@ internal sealed class VolumeCalls(ControllerCall call)
         return new VolumeCondition { Abnormal = trouble is not null, Message = trouble ?? "the volume is ready" };
     }
 
+    public async Task<IEnumerable<string>> NodesOfAsync(VolumeInfo volume) =>
+        volume.IsShare
+            ? (await new SharePublications(call, volume).ListAsync()).Select(NodeId.Of)
+            : volume.Attachments.Active.Select(attachment => NodeId.Of(attachment.Name));
+
     public async Task<ControllerGetVolumeResponse> GetAsync(ControllerGetVolumeRequest request)
     {
         VolumeInfo volume = await call.GetAsync(VolumeId.Parse(request.VolumeId));
         return new()
         {
             Volume = (await VolumeNotes.ReadAsync(call, volume)).Describe(volume, call.Options),
-            Status = new() { PublishedNodeIds = { NodesOf(volume) }, VolumeCondition = ConditionOf(volume) },
+            Status = new() { PublishedNodeIds = { await NodesOfAsync(volume) }, VolumeCondition = ConditionOf(volume) },
         };
     }
 
@@ -46,6 +48,7 @@ internal sealed class VolumeCalls(ControllerCall call)
             request.Parameters.Count == 0
             || (wanted.Place.Name(volume.Name.ShortName) == volume.Name && wanted.IsEncrypted == volume.DataOffset > 0);
         string? reason = reasons.OfType<string>().FirstOrDefault()
+            ?? VolumeAccess.WhyNotAll([.. request.VolumeCapabilities.Select(VolumeAccess.Of)], volume.IsShare)
             ?? (isOfClass ? null : $"volume {volume.Name} differs from the parameters in place or encryption");
         return reason is not null
             ? new() { Message = reason }
@@ -71,7 +74,8 @@ internal sealed class VolumeCalls(ControllerCall call)
         }
 
         var id = VolumeId.Parse(request.VolumeId);
-        long size = (await call.GetAsync(id)).UsableSize;
+        VolumeInfo volume = await call.GetAsync(id);
+        long size = volume.UsableSize;
         if (range.Choose(size) is var wanted && wanted > size)
         {
             await call.Services.Volumes.ResizeAsync(
@@ -81,8 +85,8 @@ internal sealed class VolumeCalls(ControllerCall call)
             );
         }
 
-        // Also a raw device has its new size only when its node has seen to it.
-        return new() { CapacityBytes = wanted, NodeExpansionRequired = true };
+        // Also a raw device has its new size only when its node has seen to it. A share grows at its gateway.
+        return new() { CapacityBytes = wanted, NodeExpansionRequired = !volume.IsShare };
     }
 
     public async Task<ControllerModifyVolumeResponse> ModifyAsync(ControllerModifyVolumeRequest request)

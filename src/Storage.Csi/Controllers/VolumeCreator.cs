@@ -31,6 +31,11 @@ internal sealed class VolumeCreator(
             throw CsiErrors.Exists($"volume {order.Name} exists, and was not made with these parameters and source");
         }
 
+        if (VolumeAccess.WhyNotAll(order.Uses, volume.IsShare) is { } reason)
+        {
+            throw CsiErrors.Exists($"volume {order.Name} exists, and {reason}");
+        }
+
         if (!order.Range.Contains(size))
         {
             throw CsiErrors.Exists($"volume {order.Name} exists with {size} bytes");
@@ -69,7 +74,9 @@ internal sealed class VolumeCreator(
         {
             Contracts.Volume made = await turns.RunAsync<Contracts.Volume>(
                 order.Name,
-                order.HasSource ? CloneAsync : CreateEmptyAsync,
+                order.HasSource ? CloneAsync
+                    : order.NeedsShare ? CreateShareAsync
+                    : CreateEmptyAsync,
                 call.Cancellation
             );
             return await call.GetAsync(VolumeId.Of(made));
@@ -101,6 +108,21 @@ internal sealed class VolumeCreator(
         }
 
         return call.Services.Volumes.CreateAsync(request, call.Caller, call.Cancellation);
+    }
+
+    // The share gets its record when it is finished, as the clone of a share does.
+    private async Task<Contracts.Volume> CreateShareAsync()
+    {
+        long size = order.Range.ChooseNew(ShareCreation.SmallestSize);
+        VolumeInfo share = await new ShareCreation(call.Store).CreateAsync(
+            order.Name,
+            size,
+            null,
+            order.NotesFor(size, null),
+            null,
+            call.Cancellation
+        );
+        return new Contracts.Volume { Uuid = share.Uuid.ToString() };
     }
 
     private async Task<Contracts.Volume> CloneAsync()
@@ -151,6 +173,12 @@ internal sealed class VolumeCreator(
             }
 
             await order.Mutable.ApplyAsync(call, id);
+            if (volume.IsShare)
+            {
+                // The record admits no network. Nodes come through their relays, under the driver's identity.
+                await call.Store.Shares.ServeAsync(volume, 0, rules => rules, call.Cancellation);
+            }
+
             await call.Services.VolumeMetadata.ChangeAsync(
                 new() { Volume = id.Reference, Remove = { VolumeNotes.Unfinished } },
                 call.Caller,

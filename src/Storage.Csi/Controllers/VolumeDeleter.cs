@@ -38,6 +38,11 @@ internal sealed class VolumeDeleter(ControllerCall call)
         else if (!StoredNames.IsDeleted(volume))
         {
             RefuseInUse(volume);
+            if (volume.IsShare && await new SharePublications(call, volume).ListAsync() is [var node, ..])
+            {
+                throw CsiErrors.Precondition($"share {volume.Name} is published to {node}: unpublish it first");
+            }
+
             volume = await LeaveMirrorAsync(volume);
             if (volume.Snapshots.Visible.Count == 0 && await TryRemoveAsync(volume))
             {
@@ -55,6 +60,7 @@ internal sealed class VolumeDeleter(ControllerCall call)
         {
             try
             {
+                await call.Store.Shares.SetPausedAsync(kept, true, call.Cancellation);
                 await LiftPrivilegesAsync(kept);
             }
             catch (Exception e) when (CsiErrors.CodeOf(e) == StatusCode.NotFound)
@@ -91,6 +97,22 @@ internal sealed class VolumeDeleter(ControllerCall call)
         {
             throw CsiErrors.Precondition($"{exported} has a target: run 'storage target rm {exported}' first");
         }
+    }
+
+    private static Contracts.RemoveShareRequest ForShare(Contracts.RemoveVolumeRequest request)
+    {
+        var same = new Contracts.RemoveShareRequest
+        {
+            Volume = request.Volume,
+            Now = request.Now,
+            WithSnapshots = request.WithSnapshots,
+        };
+        if (request.HasKeepSeconds)
+        {
+            same.KeepSeconds = request.KeepSeconds;
+        }
+
+        return same;
     }
 
     // The driver's identity may not change mirrors, so the monitors end the one that the volume has from its pool.
@@ -227,7 +249,11 @@ internal sealed class VolumeDeleter(ControllerCall call)
 
         try
         {
-            await call.Services.Volumes.RemoveClaimAsync(request, call.Caller, call.Cancellation);
+            await (
+                volume.IsShare
+                    ? call.Services.Shares.RemoveClaimAsync(ForShare(request), call.Caller, call.Cancellation)
+                    : call.Services.Volumes.RemoveClaimAsync(request, call.Caller, call.Cancellation)
+            );
             if (volume.Place != VolumeUuid.OriginOf(volume.Uuid))
             {
                 await CollectAsync(new VolumeId(volume.Uuid)); // the traces of its moves

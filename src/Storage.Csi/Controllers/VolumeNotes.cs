@@ -68,6 +68,11 @@ internal sealed class VolumeNotes(Dictionary<string, string> notes)
             described.VolumeContext[CsiKeys.FileSystem] = type;
         }
 
+        if (volume.IsShare)
+        {
+            described.VolumeContext[CsiKeys.Share] = "true";
+        }
+
         if (volume.DataOffset > 0)
         {
             described.VolumeContext[CsiKeys.Encrypted] = "true";

@@ -21,6 +21,11 @@ internal sealed class VolumeOrder
                 ? [.. request.VolumeCapabilities.Select(VolumeAccess.Of)]
                 : throw CsiErrors.Invalid("volume_capabilities is missing");
         Class = ClassParameters.Parse(request.Parameters, options);
+        if (NeedsShare && (VolumeAccess.WhyNotAll(Uses, isShare: true) ?? WhyNoShare) is { } reason)
+        {
+            throw CsiErrors.Invalid(reason);
+        }
+
         _keep = Class.ReadKeep(warn);
         Name = Class.Place.Name(name);
         var mutable = MutableParameters.Parse(request.MutableParameters, warn);
@@ -65,6 +70,16 @@ internal sealed class VolumeOrder
 
     public bool HasSource => SourceSnapshot is not null || SourceVolume is not null;
 
+    /// <summary>Only a share will do. A clone of a share is one too, whatever this says.</summary>
+    public bool NeedsShare => Uses.Any(use => use.NeedsShare);
+
+    /// <summary>Why the class can make no share; null if it can.</summary>
+    public string? WhyNoShare =>
+        Class.IsEncrypted
+            ? "an encrypted class cannot make a share for ReadWriteMany, because the gateways serve shares and do "
+                + "not get the class's passphrase: choose a class without encryption"
+            : null;
+
     /// <summary>Is the same for requests that the same volume satisfies, if its size does.</summary>
     public string Fingerprint =>
         StoredNames.Hash(
@@ -87,9 +102,11 @@ internal sealed class VolumeOrder
                     + $"{ClassParameters.OfKubernetes}provisioner-secret-name and -namespace"
             );
 
-    /// <summary>The file system that is asked for; null for a raw device, and for the node's choice.</summary>
+    /// <summary>The file system that is asked for; null for a raw device, a share, and the node's choice.</summary>
     public string? FileSystem =>
-        Uses.FirstOrDefault(use => !use.IsBlock) is { } mounted ? mounted.FileSystem ?? Class.FileSystem : null;
+        !NeedsShare && Uses.FirstOrDefault(use => !use.IsBlock) is { } mounted
+            ? mounted.FileSystem ?? Class.FileSystem
+            : null;
 
     private string? KeepSeconds => _keep?.TotalSeconds.ToString("0", CultureInfo.InvariantCulture);
 
@@ -106,7 +123,7 @@ internal sealed class VolumeOrder
         [
             (VolumeNotes.Driver, _options.DriverName),
             (VolumeNotes.Request, Fingerprint),
-            (VolumeNotes.Unfinished, HasSource || !Mutable.IsEmpty ? $"{size}" : null),
+            (VolumeNotes.Unfinished, HasSource || NeedsShare || !Mutable.IsEmpty ? $"{size}" : null),
             (VolumeNotes.FileSystem, fileSystem),
             (VolumeNotes.Keep, KeepSeconds),
             (VolumeNotes.SourceSnapshot, SourceSnapshot?.ToString()),

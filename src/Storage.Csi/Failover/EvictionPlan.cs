@@ -14,10 +14,12 @@ internal sealed record EvictionPlan(
     /// <param name="pods">The node's pods that have not finished.</param>
     /// <param name="volumes">The volumes that are attached to the node.</param>
     /// <param name="silent">Those whose maps are known to be silent.</param>
+    /// <param name="shares">Those that are shares. Their pods stay, since they could go on writing.</param>
     public static EvictionPlan Of(
         IEnumerable<KubernetesPod> pods,
         IReadOnlyList<string> volumes,
-        IReadOnlyCollection<string> silent
+        IReadOnlyCollection<string> silent,
+        params string[] shares
     )
     {
         List<KubernetesPod> leaving = [.. pods.Where(pod => pod.Volumes.Any(volumes.Contains))];
@@ -25,6 +27,10 @@ internal sealed record EvictionPlan(
         Dictionary<string, string> kept = volumes
             .Except(silent)
             .ToDictionary(volume => volume, volume => $"the storage cluster could not be asked about volume {volume}");
+        foreach (string share in shares)
+        {
+            kept[share] = $"volume {share} is a share, from which a node cannot be fenced";
+        }
 
         // A fence hits all pods of the node that use the volume. So a pod that stays keeps its volumes, and with them
         // the pods that share one, and then their other volumes.

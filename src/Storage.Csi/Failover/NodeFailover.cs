@@ -56,7 +56,8 @@ internal sealed class NodeFailover(KubernetesApi api, IVolumeFence fence, Failov
             return false;
         }
 
-        var plan = EvictionPlan.Of(pods, node.Volumes, silent.Keys);
+        string[] shares = [.. silent.Where(one => one.Value == VolumeFence.OfShare).Select(one => one.Key)];
+        var plan = EvictionPlan.Of(pods, node.Volumes, silent.Keys, shares);
         if (
             plan.Volumes.Count > 0
             && !await api.TryUpdateNodeAsync(node, node.MarkedPods.Union(UidsOf(plan.Pods)), [], cancellation)

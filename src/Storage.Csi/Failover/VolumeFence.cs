@@ -15,7 +15,8 @@ internal delegate Task<bool> FenceIfSilent(CancellationToken cancellation);
 internal interface IVolumeFence
 {
     /// <summary>Watches the node's map of a volume for <see cref="VolumeFence.Silence"/>.</summary>
-    /// <returns>The way to fence it; null if it shows a sign of life.</returns>
+    /// <returns>The way to fence it; null if it shows a sign of life; <see cref="VolumeFence.OfShare"/> for a share.
+    /// </returns>
     Task<FenceIfSilent?> WatchAsync(string volume, string node, CancellationToken cancellation);
 
     /// <summary>Voids each way to fence a volume that any controller has got so far.</summary>
@@ -32,6 +33,9 @@ internal sealed class VolumeFence(ICsiCluster cluster, Action<AuditEntry> audit)
     /// <summary>How long a map has to be watched before it counts as dead.</summary>
     public static TimeSpan Silence { get; } = new VolumeLockTimes().Patience;
 
+    /// <summary>Stands for a share, from which a node cannot be fenced.</summary>
+    public static FenceIfSilent OfShare { get; } = _ => Task.FromResult(false);
+
     public async Task<FenceIfSilent?> WatchAsync(string volume, string node, CancellationToken cancellation)
     {
         if (VolumeId.TryParse(volume) is not { } id)
@@ -41,6 +45,17 @@ internal sealed class VolumeFence(ICsiCluster cluster, Action<AuditEntry> audit)
 
         try
         {
+            if (
+                await cluster.CallAsync(
+                    (services, token) => services.Context.Store.Lookup.FindAsync(id.Uuid, token).AsTask(),
+                    cancellation
+                ) is
+                { IsInTrash: false, Info.IsShare: true }
+            )
+            {
+                return OfShare;
+            }
+
             NodeSilence? silence = await cluster.CallAsync(
                 (services, token) => services.Attachments.WatchAsync(id.Reference, node, Caller.Self, token),
                 cancellation

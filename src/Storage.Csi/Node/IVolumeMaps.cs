@@ -29,17 +29,18 @@ internal interface IVolumeMaps
 /// <summary>The maps of a <see cref="VolumeMapper"/>, under the node's name.</summary>
 internal sealed class VolumeMaps(CsiOptions options, Action<string> warn) : IVolumeMaps
 {
-    // A driver that is not root still serves its other calls.
-    private VolumeMapper Mapper =>
+    private VolumeMapper Mapper => field ??= VolumeMapper.OfThisMachine(OptionsOf(options, warn));
+
+    /// <summary>The mapper's settings. They are made late, so that a driver that is not root serves its other calls.
+    /// </summary>
+    public static MapperOptions OptionsOf(CsiOptions options, Action<string> warn) =>
         Environment.IsPrivilegedProcess
-            ? field ??= VolumeMapper.OfThisMachine(
-                new MapperOptions
-                {
-                    UsesExternalServers = options.UsesExternalMapper,
-                    AdviceWhenInUse = "End that use on the node; the volume is unstaged at the next attempt.",
-                    Warn = warn,
-                }
-            )
+            ? new MapperOptions
+            {
+                UsesExternalServers = options.UsesExternalMapper,
+                AdviceWhenInUse = "End that use on the node; the volume is unstaged at the next attempt.",
+                Warn = warn,
+            }
             : throw CsiErrors.Precondition("the driver has to run as root to map and mount volumes");
 
     public MappedVolume? Find(VolumeId volume) => Mapper.Find(volume.Uuid);

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Storage.MappedVolumes;
+using Storage.MappedVolumes.Shares;
 
 namespace Storage.Csi.Node;
 
@@ -10,6 +11,7 @@ internal sealed record NodeHost(
     IDisks Disks,
     IFileSystems FileSystems,
     IVolumeMaps Maps,
+    IShareMounts Shares,
     IVolumeRecords Records,
     ILogger Log
 )
@@ -20,6 +22,7 @@ internal sealed record NodeHost(
             new LinuxDisks(),
             new LinuxFileSystems(),
             new VolumeMaps(options, warning => log.LogWarning("{Warning}", warning)),
+            new ShareMounts(options, warning => log.LogWarning("{Warning}", warning)),
             new VolumeRecords(cluster),
             log
         );
@@ -49,6 +52,15 @@ internal sealed record NodeHost(
 
         throw CsiErrors.NotFound($"volume {volume} is neither staged nor published at {CsiErrors.Quote(path)}");
     }
+
+    /// <summary>The mount of a share at a path that was published or staged; null if there is none.</summary>
+    public (MountedShare Share, MountEntry Mount)? LocateShare(VolumeId volume, string path) =>
+        NodePaths.IsValid(path)
+        && Shares.FindShare(volume) is { } share
+        && Mounts.Read().At(Mounts.Resolve(path.TrimEnd('/'))) is { } mount
+        && mount.RelayPort == share.Port
+            ? (share, mount)
+            : null;
 
     /// <summary>Unmounts from a path what belongs to a volume, and what a map that is gone has left there.</summary>
     /// <param name="path">The mount point.</param>

@@ -17,7 +17,8 @@ internal sealed class NodeService : V1.Node.NodeBase
 
     private readonly CallGuard _guard = new();
     private readonly CsiOptions _options;
-    private readonly IMounts _mounts;
+    private readonly NodeHost _host;
+    private readonly ShareStager _shares;
     private readonly VolumeStager _stager;
     private readonly VolumePublisher _publisher;
     private readonly VolumeExpander _expander;
@@ -29,7 +30,8 @@ internal sealed class NodeService : V1.Node.NodeBase
     /// <summary>Serves a host whose file systems get some time to tell their statistics.</summary>
     internal NodeService(CsiOptions options, NodeHost host, TimeSpan statisticsPatience)
     {
-        (_options, _mounts) = (options, host.Mounts);
+        (_options, _host) = (options, host);
+        _shares = new ShareStager(host);
         _stager = new VolumeStager(host);
         _publisher = new VolumePublisher(host, _stager);
         _expander = new VolumeExpander(host);
@@ -75,7 +77,11 @@ internal sealed class NodeService : V1.Node.NodeBase
         );
         using IDisposable volume = _guard.Enter(stage.Volume),
             path = _guard.Enter(stage.Path);
-        await _stager.StageAsync(stage, context.CancellationToken);
+        await (
+            stage.IsShare
+                ? _shares.StageAsync(stage, context.CancellationToken)
+                : _stager.StageAsync(stage, context.CancellationToken)
+        );
         return new();
     }
 
@@ -88,7 +94,11 @@ internal sealed class NodeService : V1.Node.NodeBase
         var id = VolumeId.Parse(request.VolumeId);
         using IDisposable volume = _guard.Enter(id),
             path = _guard.Enter(staging);
-        await _stager.UnstageAsync(id, staging, context.CancellationToken);
+        await (
+            _host.Shares.FindShare(id) is { } share
+                ? _shares.UnstageAsync(share, staging, context.CancellationToken)
+                : _stager.UnstageAsync(id, staging, context.CancellationToken)
+        );
         return new();
     }
 
@@ -120,7 +130,11 @@ internal sealed class NodeService : V1.Node.NodeBase
         using IDisposable volume = _guard.Enter(stage.Volume),
             staging = _guard.Enter(stage.Path),
             path = _guard.Enter(target);
-        await _publisher.PublishAsync(stage, target, request.Readonly, context.CancellationToken);
+        await (
+            stage.IsShare
+                ? _shares.PublishAsync(stage, target, request.Readonly, context.CancellationToken)
+                : _publisher.PublishAsync(stage, target, request.Readonly, context.CancellationToken)
+        );
         return new();
     }
 
@@ -133,7 +147,11 @@ internal sealed class NodeService : V1.Node.NodeBase
         var id = VolumeId.Parse(request.VolumeId);
         using IDisposable volume = _guard.Enter(id),
             path = _guard.Enter(target);
-        await _publisher.UnpublishAsync(id, target);
+        await (
+            _host.Shares.FindShare(id) is { } share
+                ? _shares.UnpublishAsync(share, target)
+                : _publisher.UnpublishAsync(id, target)
+        );
         return new();
     }
 
@@ -158,5 +176,5 @@ internal sealed class NodeService : V1.Node.NodeBase
         return new() { CapacityBytes = await _expander.ExpandAsync(id, path, required, context.CancellationToken) };
     }
 
-    private string Resolve(string path, string field) => _mounts.Resolve(NodePaths.Require(path, field));
+    private string Resolve(string path, string field) => _host.Mounts.Resolve(NodePaths.Require(path, field));
 }

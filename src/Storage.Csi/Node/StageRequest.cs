@@ -18,6 +18,9 @@ internal sealed record StageRequest(
     byte[]? Passphrase
 )
 {
+    /// <summary>The volume is a share.</summary>
+    public bool IsShare { get; init; }
+
     /// <summary>Where the file system, or the node of a raw volume's device, is mounted.</summary>
     public string MountPoint => Access.IsBlock ? NodePaths.DeviceIn(Path) : Path;
 
@@ -38,8 +41,19 @@ internal sealed record StageRequest(
         }
 
         var access = VolumeAccess.Of(capability);
+        bool isShare =
+            publishContext.GetValueOrDefault(CsiKeys.Share) == "true"
+            || volumeContext.GetValueOrDefault(CsiKeys.Share) == "true";
+
+        // The kubelet names only the first of a claim's access modes, which for a share may be one for a single node.
+        if ((access.IsBlock || !isShare) && access.WhyNotOf(isShare) is { } misfit)
+        {
+            throw CsiErrors.Precondition(misfit);
+        }
+
         if (
-            access is { IsBlock: false, FileSystem: null }
+            !isShare
+            && access is { IsBlock: false, FileSystem: null }
             && volumeContext.TryGetValue(CsiKeys.FileSystem, out string type)
         )
         {
@@ -56,6 +70,6 @@ internal sealed record StageRequest(
         byte[]? passphrase = secrets.GetValueOrDefault(CsiKeys.Passphrase) is { Length: > 0 } text
             ? System.Text.Encoding.UTF8.GetBytes(text)
             : null;
-        return new(VolumeId.Parse(volume), path, access, options, isReadOnly, passphrase);
+        return new(VolumeId.Parse(volume), path, access, options, isReadOnly, passphrase) { IsShare = isShare };
     }
 }

@@ -17,6 +17,11 @@ internal sealed class VolumeExpander(NodeHost host)
         CancellationToken cancellation
     )
     {
+        if (host.LocateShare(volume, path) is not null)
+        {
+            return requiredBytes; // its gateway has grown it
+        }
+
         (MappedVolume map, MountEntry mount) = host.Locate(volume, path);
         if (map.State == MapState.Failed)
         {

@@ -22,17 +22,32 @@ internal sealed class VolumeStatistics(NodeHost host, TimeSpan patience)
         CancellationToken cancellation
     )
     {
-        (MappedVolume map, MountEntry mount) = host.Locate(volume, path);
-        string? problem = ProblemOf(map, mount);
+        if (host.LocateShare(volume, path) is var (share, point))
+        {
+            string? waiting = share.State == MapState.Live ? null : $"Requests wait: {share.Problem}.";
+            return await DescribeAsync(point.Path, 0, waiting, cancellation);
+        }
 
+        (MappedVolume map, MountEntry mount) = host.Locate(volume, path);
+        bool canMeasure = mount.FileSystem is not null && map.State != MapState.Failed;
+        return await DescribeAsync(canMeasure ? mount.Path : null, map.Size, ProblemOf(map, mount), cancellation);
+    }
+
+    private async Task<NodeGetVolumeStatsResponse> DescribeAsync(
+        string? fileSystem,
+        long size,
+        string? problem,
+        CancellationToken cancellation
+    )
+    {
         // The kubelet drops the condition of an answer that has no usage.
-        VolumeUsage[] usage = [new() { Unit = Unit.Bytes, Total = map.Size }];
-        if (mount.FileSystem is not null && map.State != MapState.Failed)
+        VolumeUsage[] usage = [new() { Unit = Unit.Bytes, Total = size }];
+        if (fileSystem is not null)
         {
             try
             {
                 (Occupancy bytes, Occupancy inodes) = await _running
-                    .GetOrAdd(mount.Path, point => new(() => MeasureAsync(point)))
+                    .GetOrAdd(fileSystem, point => new(() => MeasureAsync(point)))
                     .Value.WaitAsync(patience, cancellation);
                 usage = [UsageOf(Unit.Bytes, bytes), UsageOf(Unit.Inodes, inodes)];
             }

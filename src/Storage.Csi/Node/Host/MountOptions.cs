@@ -69,6 +69,24 @@ internal readonly partial record struct MountOptions(MountFlags Flags, string Da
     // These would let a volume write to another device of the node, or stop the node.
     private static readonly string[] s_refused = ["journal_dev=", "journal_path=", "logdev=", "rtdev=", "errors=panic"];
 
+    // The others could lead the mount to another server, or let it fail in a failover.
+    private static readonly string[] s_ofShares =
+    [
+        "ac",
+        "noac",
+        "actimeo",
+        "acregmin",
+        "acregmax",
+        "acdirmin",
+        "acdirmax",
+        "cto",
+        "nocto",
+        "lookupcache",
+        "rsize",
+        "wsize",
+        "context",
+    ];
+
     public bool IsReadOnly => Flags.HasFlag(MountFlags.ReadOnly);
 
     /// <summary>Reads flags, of which each may hold several options. A later option overrides an earlier one.</summary>
@@ -105,6 +123,31 @@ internal readonly partial record struct MountOptions(MountFlags Flags, string Da
                     + "of the PersistentVolume and of its class"
             )
             : options;
+    }
+
+    /// <summary>The options for NFS. A class serves disks too, so its <c>discard</c> is dropped, as is <c>hard</c>: a
+    /// share always has both.</summary>
+    /// <exception cref="RpcException">One is not for shares.</exception>
+    public MountOptions ForShare()
+    {
+        string[] words =
+        [
+            .. Option().Matches(Data).Select(match => match.Value).Where(word => word is not ("discard" or "hard")),
+        ];
+
+        // The kernel heeds quotes only in the option of SELinux.
+        return words.All(word =>
+            s_ofShares.Contains(word.Split('=')[0])
+            && (!word.Contains(',') || word.StartsWith("context=\"", StringComparison.Ordinal))
+        )
+            ? this with
+            {
+                Data = string.Join(',', words),
+            }
+            : throw CsiErrors.Invalid(
+                $"beside the general mount options, a share takes only {string.Join(", ", s_ofShares)}: remove the "
+                    + "others from the mountOptions of the PersistentVolume and of its class"
+            );
     }
 
     /// <summary>Adds an option of the file system.</summary>

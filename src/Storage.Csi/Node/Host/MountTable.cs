@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using Storage.MappedVolumes.Shares;
 
 namespace Storage.Csi.Node;
 
@@ -13,6 +14,9 @@ internal sealed record MountEntry(string Path, string? Device, string? FileSyste
     /// <summary>Identifies the file that the mount covers. Mount propagation can show one mount under several paths,
     /// which all have the same place.</summary>
     public string Place { get; init; } = Path;
+
+    /// <summary>The port of the relay through which a share is mounted; null for all other mounts.</summary>
+    public int? RelayPort { get; init; }
 
     /// <summary>The file system refuses writes after an error, though it was mounted for writing.</summary>
     public bool HasStopped { get; init; }
@@ -37,10 +41,14 @@ internal sealed partial class MountTable(IReadOnlyList<MountEntry> entries)
     public MountEntry? At(string path) => entries.LastOrDefault(mount => mount.Path == path);
 
     /// <summary>The mounts of some devices, without those at a path or at another name of that path.</summary>
-    public List<MountEntry> Elsewhere(IReadOnlyCollection<string> devices, params string[] paths)
+    public List<MountEntry> Elsewhere(IReadOnlyCollection<string> devices, params string[] paths) =>
+        Elsewhere(mount => devices.Contains(mount.Device), paths);
+
+    /// <summary>The same for the mounts that meet a condition.</summary>
+    public List<MountEntry> Elsewhere(Func<MountEntry, bool> isWanted, params string[] paths)
     {
         HashSet<string> places = [.. entries.Where(mount => paths.Contains(mount.Path)).Select(mount => mount.Place)];
-        return [.. entries.Where(mount => devices.Contains(mount.Device) && !places.Contains(mount.Place))];
+        return [.. entries.Where(mount => isWanted(mount) && !places.Contains(mount.Place))];
     }
 
     // Only the file system of /dev has nodes. A tenant can have a folder "loop3" of another tmpfs bound as a subPath.
@@ -55,28 +63,19 @@ internal sealed partial class MountTable(IReadOnlyList<MountEntry> entries)
             : type is VolumeAccess.Ext4 or VolumeAccess.Xfs ? source
             : "";
         bool isReadOnly = fields[5].Split(',').Contains("ro");
-        return new MountEntry(
-            Unescape(path),
-            OwnDevice().IsMatch(device) ? device : null,
-            isNode ? null : type,
-            isReadOnly
-        )
+        var line = RelayMount.Parse(fields);
+        return new MountEntry(line.Path, OwnDevice().IsMatch(device) ? device : null, isNode ? null : type, isReadOnly)
         {
             Place =
                 parent is not null && path.StartsWith(parent[4], StringComparison.Ordinal)
                     ? $"{parent[2]} {parent[3].TrimEnd('/')}{path[parent[4].TrimEnd('/').Length..]}"
                     : path,
+            RelayPort = line.RelayPort,
             HasStopped =
                 !isNode && !isReadOnly && options.Any(option => option is "ro" or "emergency_ro" or "shutdown"),
             SkipsJournal = options.Contains("norecovery"),
         };
     }
-
-    private static string Unescape(string field) =>
-        Escape().Replace(field, match => ((char)Convert.ToInt32(match.Value[1..], 8)).ToString());
-
-    [GeneratedRegex(@"\\[0-7]{3}")]
-    private static partial Regex Escape();
 
     // The node of a device that is gone keeps its suffix, so that it is never taken for a new device of that number.
     [GeneratedRegex(@"^/dev/(ublkb|nbd|loop)[0-9]+(//deleted)?\z")]

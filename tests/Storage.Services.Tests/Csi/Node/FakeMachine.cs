@@ -2,6 +2,7 @@ using Storage.Block;
 using Storage.Contracts;
 using Storage.Csi.Node;
 using Storage.MappedVolumes;
+using Storage.MappedVolumes.Shares;
 using Storage.Reactor;
 using Xunit;
 
@@ -9,7 +10,7 @@ namespace Storage.Csi.Tests.Node;
 
 /// <summary>The kernel, the mapper and the cluster of one node. It fails a test that does what would harm data.
 /// </summary>
-internal sealed class FakeMachine : IMounts, IDisks, IFileSystems, IVolumeMaps, IVolumeRecords
+internal sealed class FakeMachine : IMounts, IDisks, IFileSystems, IVolumeMaps, IShareMounts, IVolumeRecords
 {
     private readonly Dictionary<string, string> _views = [];
     private int _devices;
@@ -17,6 +18,8 @@ internal sealed class FakeMachine : IMounts, IDisks, IFileSystems, IVolumeMaps, 
     public List<FakeVolume> Volumes { get; } = [];
 
     public Dictionary<VolumeId, MappedVolume> Maps { get; } = [];
+
+    public Dictionary<VolumeId, MountedShare> Shares { get; } = [];
 
     public List<MountEntry> Mounts { get; } = [];
 
@@ -47,7 +50,7 @@ internal sealed class FakeMachine : IMounts, IDisks, IFileSystems, IVolumeMaps, 
 
     public Dictionary<string, long> ViewSizes { get; } = [];
 
-    public bool IsClean => Maps.Count + Mounts.Count + MountPoints.Count + _views.Count == 0;
+    public bool IsClean => Maps.Count + Shares.Count + Mounts.Count + MountPoints.Count + _views.Count == 0;
 
     public void Reboot()
     {
@@ -111,7 +114,8 @@ internal sealed class FakeMachine : IMounts, IDisks, IFileSystems, IVolumeMaps, 
     {
         Measurements++;
         await Answers;
-        return (new(VolumeAt(Read().At(path)!.Device!).FileSystemSize, 300, 700), new(50, 11, 39));
+        FakeVolume volume = Read().At(path)!.Device is { } device ? VolumeAt(device) : Of(Shares.Keys.Single());
+        return (new(volume.FileSystemSize, 300, 700), new(50, 11, 39));
     }
 
     public Task<bool> IsZeroAsync(string device, long offset, long length) =>
@@ -235,6 +239,32 @@ internal sealed class FakeMachine : IMounts, IDisks, IFileSystems, IVolumeMaps, 
         CanResizeDevices || Maps[volume].Size == Of(volume).Size
             ? Task.FromResult(Maps[volume] = Maps[volume] with { Size = Of(volume).Size })
             : throw new MapException(MapProblem.NotSupported, "the kernel is too old");
+
+    public MountedShare? FindShare(VolumeId share) => Shares.GetValueOrDefault(share);
+
+    public async Task<MountedShare> MountShareAsync(
+        VolumeId share,
+        string path,
+        MountOptions options,
+        CancellationToken cancellation
+    )
+    {
+        await Step(() => Shares[share] = new(VolumeName.Parse("s"), share.Uuid, path, MapState.Live) { Port = 225 });
+        if (Read().At(path) is null)
+        {
+            await Step(() => Mounts.Add(new(path, null, "nfs4", options.IsReadOnly) { RelayPort = 225 }));
+        }
+
+        LastOptions = options;
+        return Shares[share];
+    }
+
+    public async Task UnmountShareAsync(VolumeId share, CancellationToken cancellation)
+    {
+        await Step(() => Mounts.RemoveAll(mount => mount.Path == Shares[share].Path));
+        Assert.DoesNotContain(Mounts, mount => mount.RelayPort is not null);
+        await (HasLeakedMount ? throw new MapException(MapProblem.InUse, "in use") : Step(() => Shares.Remove(share)));
+    }
 
     public Task<bool> IsEncryptedAsync(VolumeId volume, CancellationToken cancellation) =>
         Task.FromResult(Of(volume).Passphrase is not null);

@@ -68,7 +68,7 @@ internal sealed class NodeWorld
         Machine.StepsLeft = int.MaxValue;
         Service = new NodeService(
             new CsiOptions { SocketPath = "/csi.sock", ClusterFolder = "/cluster" },
-            new NodeHost(Machine, Machine, Machine, Machine, Machine, NullLogger.Instance),
+            new NodeHost(Machine, Machine, Machine, Machine, Machine, Machine, NullLogger.Instance),
             TimeSpan.FromMilliseconds(20)
         );
     }
