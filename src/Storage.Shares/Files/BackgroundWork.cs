@@ -1,3 +1,5 @@
+using Storage.Reactor;
+
 namespace Storage.Files;
 
 /// <summary>Runs what a file system does by itself, and stops the file system when any of that fails.</summary>
@@ -27,9 +29,10 @@ internal sealed class BackgroundWork
     }
 
     /// <summary>Starts some work that nobody waits for.</summary>
-    public void Run(Func<Task> work) => _ = RunAsync(work);
+    public void Run(Func<Task> work) => RunAsync(work).Watch();
 
-    /// <summary>Starts some work. The task never fails: whoever waits for it asks <see cref="ThrowIfStopped"/>.</summary>
+    /// <summary>Starts some work. The task never fails: whoever waits for it asks <see
+    /// cref="ThrowIfStopped"/>.</summary>
     public async Task RunAsync(Func<Task> work)
     {
         try

@@ -35,10 +35,12 @@ internal sealed class FileSystemParts
 
     public FileReclaimer Reclaimer { get; }
 
-    /// <summary>Waits for the space that is being freed in the background. The caller must have no file's turn.</summary>
+    /// <summary>Waits for the space that is being freed in the background. The caller must have no file's
+    /// turn.</summary>
     public Task WhenReclaimedAsync() => Task.WhenAll(Reclaimer.Work.Ended, Unmapped.Retry.Ended, Runs.Return.Ended);
 
-    /// <summary>Runs a transaction that may make a file longer, once the file has nothing left beyond its end.</summary>
+    /// <summary>Runs a transaction that may make a file longer, once the file has nothing left beyond its
+    /// end.</summary>
     public async ValueTask<FileResult<T>> RunUncutAsync<T>(
         ulong file,
         Func<TreeTransaction, FileResult<T>> body,

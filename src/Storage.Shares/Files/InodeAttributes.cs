@@ -89,7 +89,8 @@ public sealed class InodeAttributes
             : InodeTable.InlineOf(transaction, link).ToArray()
         );
 
-    /// <summary>Sets all of some attributes or none. What a file loses by a new size is freed in the background.</summary>
+    /// <summary>Sets all of some attributes or none. What a file loses by a new size is freed in the
+    /// background.</summary>
     /// <param name="use">The caller and the file.</param>
     /// <param name="attributes">What is set.</param>
     /// <param name="onlyIf">Must hold for the file, or the result is Exists; null for no condition.</param>

@@ -84,7 +84,8 @@ internal sealed class InodeTable
         : use.IsOpen || use.Caller.MayTransfer(inode, wanted) ? FileError.None
         : FileError.Access;
 
-    /// <summary>Takes one of a file's names away. With the last one the file is removed, or becomes an orphan.</summary>
+    /// <summary>Takes one of a file's names away. With the last one the file is removed, or becomes an
+    /// orphan.</summary>
     public void Unlink(TreeTransaction transaction, Inode file, long now)
     {
         file = file.Touch(now) with { Links = file.IsDirectory ? 0 : file.Links - 1 };
@@ -111,7 +112,8 @@ internal sealed class InodeTable
 
     public bool IsHeld(ulong number) => HoldsAll || _holds.ContainsKey(number);
 
-    /// <summary>Whether an orphan has to stay for now. If so, <see cref="Orphaned"/> is raised when it may go.</summary>
+    /// <summary>Whether an orphan has to stay for now. If so, <see cref="Orphaned"/> is raised when it may
+    /// go.</summary>
     public bool Defers(ulong number)
     {
         if (_holds.ContainsKey(number))

@@ -9,8 +9,8 @@ public sealed record MountOptions(TimeProvider Time, Random Random, PageCache Ca
     /// <summary>Nothing is written. The log is replayed in memory.</summary>
     public bool IsReadOnly { get; init; }
 
-    /// <summary>Another number than at the last mount means that the share is a copy, or was rolled back. It forgets its
-    /// clients then.</summary>
+    /// <summary>Another number than at the last mount means that the share is a copy, or was rolled back. It forgets
+    /// its clients then.</summary>
     public long Incarnation { get; init; }
 
     /// <summary>For so long after the mount, changes are refused for lack of space. That keeps a share readable whose

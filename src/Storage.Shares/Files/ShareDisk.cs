@@ -15,6 +15,9 @@ public sealed class ShareDisk(IVolume data, IVolume metadata)
     public ShareDisk(IVolume volume)
         : this(volume, volume) { }
 
+    /// <summary>The volume has failed a request, and the exception is about to be thrown.</summary>
+    internal event Action<ShareStoppedException>? Failed;
+
     /// <summary>The volume's bytes. It may grow at any time.</summary>
     public long Size => metadata.Size;
 
@@ -130,7 +133,7 @@ public sealed class ShareDisk(IVolume data, IVolume metadata)
     /// <summary>Rents a buffer, which the caller has to release.</summary>
     internal static BufferSegment Rent(int bytes) => BufferPool.Shared.Rent(bytes).Slice(0, bytes);
 
-    private static bool WasRead(ResultCode result)
+    private bool WasRead(ResultCode result)
     {
         if (result is ResultCode.IoError or ResultCode.Invalid)
         {
@@ -141,14 +144,16 @@ public sealed class ShareDisk(IVolume data, IVolume metadata)
         return true;
     }
 
-    private static void ThrowUnlessOk(ResultCode result)
+    private void ThrowUnlessOk(ResultCode result)
     {
         if (result != ResultCode.Ok)
         {
-            throw new ShareStoppedException($"its volume has answered {result}")
+            var failure = new ShareStoppedException($"its volume has answered {result}")
             {
                 IsOutOfRoom = result == ResultCode.NoSpace,
             };
+            Failed?.Invoke(failure);
+            throw failure;
         }
     }
 }

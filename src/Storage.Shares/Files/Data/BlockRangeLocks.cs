@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace Storage.Files;
 
 /// <summary>Orders the operations that use the same blocks of a file across an <c>await</c>. So two writes do not both
-/// fill one hole, and blocks are not freed under a read or a write. Operations get their turns in the order in which they
-/// came.</summary>
+/// fill one hole, and blocks are not freed under a read or a write. Operations get their turns in the order in which
+/// they came.</summary>
 internal sealed class BlockRangeLocks
 {
     private readonly Dictionary<ulong, List<Turn>> _byFile = [];

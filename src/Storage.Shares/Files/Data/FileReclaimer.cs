@@ -50,8 +50,8 @@ internal sealed class FileReclaimer(
         }
     }
 
-    /// <summary>Frees all that a shortened file has beyond its end. No read or write uses those blocks, so any number of
-    /// callers may do this at once.</summary>
+    /// <summary>Frees all that a shortened file has beyond its end. No read or write uses those blocks, so any number
+    /// of callers may do this at once.</summary>
     public Task<FileError> FinishCutAsync(ulong number) => RunStepsAsync(transaction => Cut(transaction, number));
 
     private async Task ReclaimAsync()

@@ -88,6 +88,7 @@ public sealed class FileSpace
         }
 
         List<BlockRun> runs = _parts.Reclaimer.Unmap(transaction, ref file, block, endBlock);
+        transaction.EnlargesTree = runs.Count > 0; // a hole in the middle of an extent makes two of it
         file = block == 0 && endBlock > 0 ? InodeTable.WithInline(transaction, file, []) : file;
         InodeTable.Put(transaction, file.ModifyAs(use.Caller, _parts.Store.Now));
         return runs;

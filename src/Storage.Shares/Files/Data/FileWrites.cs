@@ -9,7 +9,8 @@ namespace Storage.Files;
 /// </summary>
 public sealed class FileWrites
 {
-    /// <summary>A file's first block lies in the tree for as long as nothing is written to it beyond this byte.</summary>
+    /// <summary>A file's first block lies in the tree for as long as nothing is written to it beyond this
+    /// byte.</summary>
     internal const int LongestInline = 2048;
 
     private const int BlockBytes = FileLimits.BlockBytes;
@@ -21,7 +22,8 @@ public sealed class FileWrites
     /// <summary>Writes a range, and returns when it is durable.</summary>
     /// <param name="use">The caller and the file.</param>
     /// <param name="offset">First byte, not negative.</param>
-    /// <param name="data">At most <see cref="FileLimits.LongestTransfer"/> bytes, which must not change any more.</param>
+    /// <param name="data">At most <see cref="FileLimits.LongestTransfer"/> bytes, which must not change any
+    /// more.</param>
     /// <returns>The file's attributes before and after.</returns>
     /// <exception cref="ShareStoppedException">The file system has stopped.</exception>
     public async ValueTask<FileResult<FileChange>> WriteAsync(FileUse use, long offset, BufferSegment data)
@@ -109,6 +111,12 @@ public sealed class FileWrites
         if (write.Data.IsEmpty)
         {
             return new FileChange(file, file);
+        }
+
+        // An overwrite changes nothing in this transaction, so it would be refused only after its data was written.
+        if (_parts.Store.Room.RefusesChanges)
+        {
+            return FileError.NoSpace;
         }
 
         long block = write.Offset / BlockBytes;
@@ -210,6 +218,7 @@ public sealed class FileWrites
             if (valid > extent.ValidBytes && write.FillsHoles)
             {
                 _parts.Extents.Put(transaction, file.Number, extent with { ValidBytes = valid });
+                transaction.EnlargesTree = true;
             }
 
             if (isNew)

@@ -53,8 +53,8 @@ internal enum KeyKind : byte
 }
 
 /// <summary>
-/// The keys of a share's tree: the owner's number u64, the <see cref="KeyKind"/> u8, and a number u64 or a name. Numbers
-/// in keys are big-endian, so that they sort; those in values are little-endian.
+/// The keys of a share's tree: the owner's number u64, the <see cref="KeyKind"/> u8, and a number u64 or a name.
+/// Numbers in keys are big-endian, so that they sort; those in values are little-endian.
 /// </summary>
 internal static class TreeKeys
 {

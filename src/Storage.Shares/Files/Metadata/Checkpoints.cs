@@ -3,8 +3,8 @@ using Storage.Reactor;
 
 namespace Storage.Files;
 
-/// <summary>Writes the changed pages to free places, and then the superblocks. Transactions go on meanwhile, because the
-/// pages are copied at the start. Only afterwards are the old pages and the log up to that moment free.</summary>
+/// <summary>Writes the changed pages to free places, and then the superblocks. Transactions go on meanwhile, because
+/// the pages are copied at the start. Only afterwards are the old pages and the log up to that moment free.</summary>
 internal sealed class Checkpoints(
     ShareDisk disk,
     Superblocks superblocks,

@@ -51,8 +51,12 @@ internal sealed class MetadataRoom(
         }
 
         int left = space.FreePages + transaction.GainedPages - tree.DirtyPages - transaction.MostDirtiedPages;
+        int untouchable =
+            transaction.Grows ? ReservePages
+            : transaction.EnlargesTree ? ReservePages * 3 / 4
+            : LastPages;
         return transaction.GainedPages > 0 ? (left >= 0 ? null : CheckpointIfOfUseAsync())
-            : left >= (transaction.Grows ? ReservePages : LastPages) ? null
+            : left >= untouchable ? null
             : FindPagesAsync();
     }
 

@@ -6,8 +6,8 @@ namespace Storage.Files;
 
 /// <summary>
 /// Runs transactions on a share's tree. A transaction changes the tree in memory at once, and its record goes to the
-/// log. Its caller hears the result only when all that the transaction has changed or seen is durable. So no answer, not
-/// even a refusal, shows something that a crash could take back.
+/// log. Its caller hears the result only when all that the transaction has changed or seen is durable. So no answer,
+/// not even a refusal, shows something that a crash could take back.
 /// </summary>
 internal sealed class MetadataStore
 {
@@ -36,8 +36,10 @@ internal sealed class MetadataStore
         Room = new MetadataRoom(disk, tree, Space, _checkpoints, Background, options) { Borrow = () => Borrow!() };
         _checkpoints.Ended += () => CheckpointEnded?.Invoke();
         options.Cache.Users++;
+        disk.Failed += Background.Stop;
         Background.Stopping += reason =>
         {
+            disk.Failed -= Background.Stop;
             options.Cache.Users--;
             tree.Close();
             _log.Stop(reason);

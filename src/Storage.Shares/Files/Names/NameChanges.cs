@@ -216,6 +216,7 @@ public sealed class NameChanges
             return error;
         }
 
+        wanted = wanted.Type == FileType.SymbolicLink || wanted.Target is [] ? wanted : wanted with { Target = [] };
         ShareTotals totals = ShareTotals.Read(transaction);
         Inode file = NewInode((ulong)totals.NextNumber, caller, parent, wanted);
         if (wanted.Attributes.Refusal(caller, file) is not FileError.None and var refusal)
@@ -257,8 +258,8 @@ public sealed class NameChanges
             Change = 1,
             Parent = isDirectory ? parent.Number : 0,
             NextCookie = isDirectory ? EntryTable.FirstCookie : 0,
-            Device = wanted.Device,
-            Verifier = wanted.Verifier ?? 0,
+            Device = wanted.Type is FileType.BlockDevice or FileType.CharacterDevice ? wanted.Device : 0,
+            Verifier = wanted.Type == FileType.Regular ? wanted.Verifier ?? 0 : 0,
         };
     }
 
@@ -302,6 +303,8 @@ public sealed class NameChanges
             newTarget = EntryTable.Remove(transaction, newTarget, old, replaced);
             _parts.Inodes.Unlink(transaction, replaced, now);
         }
+
+        transaction.EnlargesTree = taken is null;
 
         // With an old cookie, a program that renames each file as it lists them does not meet its files again.
         ulong? cookie = taken?.Cookie ?? (staysInDirectory ? entry.Cookie : null);

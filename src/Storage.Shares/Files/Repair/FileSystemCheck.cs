@@ -14,7 +14,8 @@ public sealed record ShareCheckReport(
     IReadOnlyList<string> Problems
 );
 
-/// <summary>Reads all of a share's tree, and checks that its entries agree with each other. It writes nothing.</summary>
+/// <summary>Reads all of a share's tree, and checks that its entries agree with each other. It writes
+/// nothing.</summary>
 public static class FileSystemCheck
 {
     /// <summary>Checks a volume that does not change meanwhile, such as a snapshot.</summary>
@@ -85,9 +86,8 @@ public static class FileSystemCheck
                     files.Add(TreeKeys.OwnerOf(key), extent);
                     if (readsData && !await store.Disk.TryReadAsync(extent.Run.Offset, new byte[extent.ValidBytes]))
                     {
-                        problems.Add(
-                            $"file {TreeKeys.OwnerOf(key)} has lost data between bytes {extent.Offset} and {extent.ValidEnd}"
-                        );
+                        string range = $"between bytes {extent.Offset} and {extent.ValidEnd}";
+                        problems.Add($"file {TreeKeys.OwnerOf(key)} has lost data {range}");
                     }
                 }
                 else if (!blocks.TryAdd(new TreeEntry(key, value)))

@@ -141,7 +141,8 @@ public sealed class ShareSalvage
         await Task.WhenAll(_filling);
     }
 
-    // The old share may have one, and anybody may have made it. Files whose directories are lost must not be shown there.
+    // The old share may have one, and anybody may have made it. Files whose directories are lost must not be shown
+    // there.
     private async Task<ulong> MakeLostAndFoundAsync()
     {
         byte[] name = [.. "lost+found"u8];

@@ -3,8 +3,8 @@ namespace Storage.Files;
 /// <summary>
 /// Takes and frees blocks, within transactions. A zone is in a run of free zones, or has a bitmap, or else is full. So
 /// the entries grow with the gaps, and not with the share's size. Small files share zones. Each further zone of a large
-/// file gets a zone of its own with every block at its natural offset, so that its extents merge in whatever order it is
-/// written.
+/// file gets a zone of its own with every block at its natural offset, so that its extents merge in whatever order it
+/// is written.
 /// </summary>
 internal sealed class ZoneAllocator(ShareLayout layout, ShareDisk disk)
 {

@@ -11,8 +11,8 @@ internal sealed class PageMissingException(byte[] key) : Exception
 }
 
 /// <summary>
-/// The part of a share's B+tree that is in memory. Pages are changed in memory only, and a checkpoint writes them to new
-/// places (<see cref="Freeze"/>). Nothing here waits: <see cref="PageLoader"/> brings the pages that are missing.
+/// The part of a share's B+tree that is in memory. Pages are changed in memory only, and a checkpoint writes them to
+/// new places (<see cref="Freeze"/>). Nothing here waits: <see cref="PageLoader"/> brings the pages that are missing.
 /// </summary>
 /// <param name="cache">Limits the unchanged pages.</param>
 /// <param name="root">The root, as it was read.</param>
@@ -179,8 +179,15 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
             split++;
         }
 
+        // A key just below the new one would go left again. If it did not fit there, falling keys would get a page
+        // each. So the left page gives up its last entry then, and such keys go right.
+        if (goesRight && node.Page.StartOf(index) + TreePage.BytesFor(key.Length, value.Length) > TreePage.Bytes)
+        {
+            split--;
+        }
+
         TreeNode right = SplitOff(node, split);
-        Insert(goesRight ? right : node, goesRight ? 0 : index, key, value, child);
+        Insert(goesRight ? right : node, goesRight ? index - split : index, key, value, child);
         byte[] separator = right.Page.KeyAt(0).ToArray();
         if (!right.IsLeaf)
         {

@@ -39,8 +39,8 @@ internal readonly record struct PagePointer(long Block, long Copy, uint Checksum
 }
 
 /// <summary>
-/// The entries of one page of the tree, in the order of their keys. A branch's values are <see cref="PagePointer"/>s, and
-/// its first key is empty.
+/// The entries of one page of the tree, in the order of their keys. A branch's values are <see cref="PagePointer"/>s,
+/// and its first key is empty.
 /// <code>
 /// level u8, 0 u8, entries u16, and for each entry: key's length u16, value's length u16, key, value; then zeroes
 /// </code>
@@ -69,6 +69,9 @@ internal sealed class TreePage
 
     public static bool IsValidEntry(int keyBytes, int valueBytes) =>
         keyBytes is >= TreeKeys.PrefixBytes and <= LongestKey && valueBytes <= LongestValue;
+
+    /// <summary>The bytes that an entry takes.</summary>
+    public static int BytesFor(int keyBytes, int valueBytes) => LengthsBytes + keyBytes + valueBytes;
 
     public ReadOnlySpan<byte> KeyAt(int index) => Memory.AsSpan(_starts[index] + LengthsBytes, Read(_starts[index]));
 
@@ -100,7 +103,7 @@ internal sealed class TreePage
         return ~low;
     }
 
-    public bool HasRoomFor(int keyBytes, int valueBytes) => _end + LengthsBytes + keyBytes + valueBytes <= Bytes;
+    public bool HasRoomFor(int keyBytes, int valueBytes) => _end + BytesFor(keyBytes, valueBytes) <= Bytes;
 
     public void Insert(int index, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {

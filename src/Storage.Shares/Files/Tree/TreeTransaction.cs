@@ -5,8 +5,8 @@ internal readonly record struct TreeChange(byte[] Key, byte[]? Value);
 
 /// <summary>
 /// One operation's view of the tree, with the changes that it wants. The operation runs without an <c>await</c>, so
-/// nothing changes under it. Any read may throw <see cref="PageMissingException"/>, after which the operation runs again
-/// from its start. So it must change nothing but this transaction, and leaves the rest to <see cref="Then"/>.
+/// nothing changes under it. Any read may throw <see cref="PageMissingException"/>, after which the operation runs
+/// again from its start. So it must change nothing but this transaction, and leaves the rest to <see cref="Then"/>.
 /// </summary>
 internal sealed class TreeTransaction(PageTree tree)
 {
@@ -20,6 +20,10 @@ internal sealed class TreeTransaction(PageTree tree)
 
     /// <summary>It makes the share hold more, so it must leave alone the room that removals need.</summary>
     public bool Grows { get; set; }
+
+    /// <summary>It takes no new space, but may make the tree larger, and can be repeated without end. So it may use
+    /// only a part of the room that removals need.</summary>
+    public bool EnlargesTree { get; set; }
 
     /// <summary>The pages that it adds to those which the tree may use.</summary>
     public int GainedPages { get; set; }
@@ -138,7 +142,8 @@ internal sealed class TreeTransaction(PageTree tree)
 
         _leaves.Clear();
         Changes.Clear();
-        (_isPinning, Grows, GainedPages, Then, Record) = (false, false, 0, null, tree.LastDropRecord);
+        (_isPinning, Grows, EnlargesTree) = (false, false, false);
+        (GainedPages, Then, Record) = (0, null, tree.LastDropRecord);
     }
 
     private void Add(TreeChange change)
