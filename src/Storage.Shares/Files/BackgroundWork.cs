@@ -31,8 +31,8 @@ internal sealed class BackgroundWork
     /// <summary>Starts some work that nobody waits for.</summary>
     public void Run(Func<Task> work) => RunAsync(work).Watch();
 
-    /// <summary>Starts some work. The task never fails: whoever waits for it asks <see
-    /// cref="ThrowIfStopped"/>.</summary>
+    /// <summary>Starts some work. The task never fails: whoever waits for it asks <see cref="ThrowIfStopped"/>.
+    /// </summary>
     public async Task RunAsync(Func<Task> work)
     {
         try

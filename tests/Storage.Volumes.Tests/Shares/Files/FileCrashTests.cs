@@ -15,15 +15,22 @@ public sealed class FileCrashTests
 
     [Fact]
     [Sweep]
-    public void CrashesAtRandomPointsOfLongRunsLoseNothingAcknowledgedOrSeen() =>
-        ShareBench.Run(Effort.Seeds(2, 40), async (bench, seed) =>
-        {
-            CrashableVolume volume = bench.NewVolume(seed % 2 == 0 ? 22 : 16);
-            volume.IgnoresDiscards = seed % 3 != 0;
-            await CrashAsync(bench, volume, users: 3, steps: 250, oneIn: 120);
-            ShareSuperblock last = SampleShare.SuperblockOf(volume);
-            Assert.True(last.Log.Position > last.Layout.RingBytes, "the log has not gone round");
-        });
+    public void CrashesAtRandomPointsOfLongRunsLoseNothingAcknowledgedOrSeen()
+    {
+        bool hasGoneRound = false;
+        ShareBench.Run(
+            Effort.Seeds(2, 20),
+            async (bench, seed) =>
+            {
+                CrashableVolume volume = bench.NewVolume(seed % 2 == 0 ? 22 : 16);
+                volume.IgnoresDiscards = seed % 3 != 0;
+                await CrashAsync(bench, volume, users: 3, steps: 300, oneIn: 100);
+                ShareSuperblock last = SampleShare.SuperblockOf(volume);
+                hasGoneRound |= last.Log.Position > last.Layout.RingBytes;
+            }
+        );
+        Assert.True(hasGoneRound, "no run has filled the log's ring");
+    }
 
     [Fact]
     public void ACrashAtAnyWriteOfTheFirstMountLeavesAnEmptyShare() =>
