@@ -56,6 +56,7 @@ public interface IRelayedShares
     /// <param name="request">The request.</param>
     /// <param name="relay">The identity that the relay has proved.</param>
     /// <returns>Makes the connection's new handler, or null if the gateway has too many connections.</returns>
-    /// <exception cref="NotAllowedException">The identity may not use the share, or the share is not served.</exception>
+    /// <exception cref="NotAllowedException">The identity may not use the share, or the share is not
+    /// served.</exception>
     ValueTask<Func<IStreamHandler?>> AdmitAsync(GatewayLoop? loop, RelayRequest request, Principal relay);
 }

@@ -7,7 +7,8 @@ using Storage.Volumes;
 namespace Storage.Gateway;
 
 /// <summary>A share's volume, as a gateway has it open that has clients for the share. The gateway waits for the
-/// volume's lock from the start, and keeps it until it closes the volume or is fenced. Used on the volume's loop.</summary>
+/// volume's lock from the start, and keeps it until it closes the volume or is fenced. Used on the volume's
+/// loop.</summary>
 public sealed class ShareVolume : ILeaseUser
 {
     private readonly GatewayCore _core;
@@ -39,7 +40,8 @@ public sealed class ShareVolume : ILeaseUser
     /// <summary>The volume without its limits.</summary>
     public IVolume Unlimited => Session.Open.Layers.Unlimited;
 
-    /// <summary>This gateway holds the lock, and has confirmed that so lately that no other can have taken it.</summary>
+    /// <summary>This gateway holds the lock, and has confirmed that so lately that no other can have taken
+    /// it.</summary>
     public bool IsOwned => _lease.IsValid && !IsLost;
 
     /// <inheritdoc cref="LockLease.Holder"/>
@@ -153,7 +155,8 @@ public sealed class ShareVolume : ILeaseUser
                 VolumeProblem.Invalid,
                 isServer
                     ? $"volume {info.Name} is no share"
-                    : $"volume {info.Name} is a share, and no disk: 'storage share info {info.Name}' says how to mount it"
+                    : $"volume {info.Name} is a share, and no disk: "
+                        + $"'storage share info {info.Name}' says how to mount it"
             );
         }
     }

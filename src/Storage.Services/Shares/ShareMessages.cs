@@ -112,7 +112,7 @@ public static class ShareMessages
     private static IEnumerable<string> HostsOf(ClusterMap map) =>
         GatewayRecord
             .AllOf(map)
-            .Where(gateway => gateway is { Kind: "nbd", State: Cluster.GatewayState.Up })
+            .Where(gateway => gateway is { Kind: "nbd", State: Cluster.GatewayState.Up, PortalId: not 0 })
             .Select(HostOf)
             .Distinct()
             .OrderBy(host => IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));

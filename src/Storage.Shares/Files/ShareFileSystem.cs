@@ -69,7 +69,8 @@ public sealed class ShareFileSystem : IDisposable
     /// <summary>Mounts a volume. One that was never written holds an empty file system, whose root everybody may write.
     /// Removed files are kept until <see cref="ReleaseUnclaimed"/>.</summary>
     /// <exception cref="ShareDamagedException">The volume holds no share, or one that cannot be mounted.</exception>
-    /// <exception cref="ShareStoppedException">The volume is gone, may no longer be used, or takes no write.</exception>
+    /// <exception cref="ShareStoppedException">The volume is gone, may no longer be used, or takes no
+    /// write.</exception>
     public static async ValueTask<ShareFileSystem> MountAsync(ShareDisk disk, MountOptions options)
     {
         var mounted = new ShareFileSystem(await MetadataStore.OpenAsync(disk, options));
@@ -192,7 +193,7 @@ public sealed class ShareFileSystem : IDisposable
 
     private async ValueTask ForgetClientsAsync(long incarnation)
     {
-        foreach ((byte[] name, _) in await Clients.ListAsync())
+        foreach ((byte[] name, _, _) in await Clients.ListAsync())
         {
             Expect(new FileResult<bool>(await Clients.MarkAsync(name, ClientMarks.None), true));
         }

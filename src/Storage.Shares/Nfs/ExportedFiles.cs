@@ -172,8 +172,8 @@ internal sealed class ExportedFiles(ShareFileSystem live, INfsHost host, MountOp
             new(new(snapshot.Id, Inode.RootNumber), MakeUpDirectory(Inode.RootNumber, [snapshot]))
         );
 
-    // A client forgets its listing when the change attribute, or under NFS 3 the time of change, is another one. Ids only
-    // rise, so this rises with each new snapshot and with each removal of an older one.
+    // A client forgets its listing when the change attribute, or under NFS 3 the time of change, is another one. Ids
+    // only rise, so this rises with each new snapshot and with each removal of an older one.
     private static Inode DescribeSnapshots(IReadOnlyList<VolumeSnapshot> snapshots)
     {
         Inode directory = MakeUpDirectory(Inode.SnapshotsNumber, snapshots);

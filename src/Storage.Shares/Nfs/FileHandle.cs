@@ -3,8 +3,8 @@ using Storage.Files;
 
 namespace Storage.Nfs;
 
-/// <summary>Names a file to clients, across failovers. On the wire: the share's incarnation, the snapshot and the file's
-/// number, big-endian u64 each.</summary>
+/// <summary>Names a file to clients, across failovers. On the wire: the share's incarnation, the snapshot and the
+/// file's number, big-endian u64 each.</summary>
 /// <param name="Snapshot">The snapshot's id; 0 for the share itself.</param>
 /// <param name="File">The file's number.</param>
 internal readonly record struct FileHandle(ulong Snapshot, ulong File)

@@ -6,8 +6,8 @@ namespace Storage.Nfs;
 
 /// <summary>
 /// One share's NFS server, for as long as its gateway owns the share. It turns calls into replies, and knows no
-/// connections. It serves NFS 3 with MOUNT (RFC 1813), NFS 4.1 (RFC 8881), and NFS 4.2 (RFC 7862, RFC 8276). Used on the
-/// share's loop.
+/// connections. It serves NFS 3 with MOUNT (RFC 1813), NFS 4.1 (RFC 8881), and NFS 4.2 (RFC 7862, RFC 8276). Used on
+/// the share's loop.
 /// </summary>
 public sealed class NfsServer : IDisposable
 {
@@ -40,7 +40,8 @@ public sealed class NfsServer : IDisposable
     /// <param name="files">The share, mounted for writing. The caller disposes of it.</param>
     /// <param name="host">The gateway.</param>
     /// <param name="options">Those with which the share was mounted.</param>
-    /// <param name="lease">For how long a silent client keeps its opens and locks. Grace lasts half as long again.</param>
+    /// <param name="lease">For how long a silent client keeps its opens and locks. Grace lasts half as long
+    /// again.</param>
     /// <exception cref="ShareDamagedException">The recorded clients cannot be read.</exception>
     /// <exception cref="ShareStoppedException">The file system has stopped.</exception>
     public static async ValueTask<NfsServer> StartAsync(

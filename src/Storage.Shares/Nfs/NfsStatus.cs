@@ -86,7 +86,8 @@ internal static class NfsValues
         return rest < 0 ? (seconds - 1, (uint)(rest + NanosecondsPerSecond)) : (seconds, (uint)rest);
     }
 
-    /// <summary>Nanoseconds since 1970. Times before 1678 and after 2261 become the nearest that can be stored.</summary>
+    /// <summary>Nanoseconds since 1970. Times before 1678 and after 2261 become the nearest that can be
+    /// stored.</summary>
     public static long Join(long seconds, uint nanoseconds) =>
         (long)Int128.Clamp(((Int128)seconds * NanosecondsPerSecond) + nanoseconds, long.MinValue, long.MaxValue);
 
@@ -113,6 +114,7 @@ internal static class NfsValues
             );
     }
 
-    /// <summary>A number of files that could still be created. There is no fixed table, so this is an estimate.</summary>
+    /// <summary>A number of files that could still be created. There is no fixed table, so this is an
+    /// estimate.</summary>
     public static long FreeFilesOf(ShareUsage usage) => usage.FreeBytes / 512;
 }

@@ -7,8 +7,10 @@ namespace Storage.Nfs;
 /// only a few are kept.</summary>
 internal sealed class SnapshotMounts(INfsHost host, MountOptions options) : IDisposable
 {
-    private const int MostMounted = 8;
+    private const int MostIdle = 8;
+    private const int MostMounted = 32;
 
+    private static readonly TimeSpan s_idle = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_longestIdle = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_freshList = TimeSpan.FromSeconds(1);
 
@@ -50,7 +52,12 @@ internal sealed class SnapshotMounts(INfsHost host, MountOptions options) : IDis
         return await mounted.Files;
     }
 
-    public void Tick() => Close(one => options.Time.GetElapsedTime(one.UsedAt) > s_longestIdle || one.HasFailed);
+    public void Tick() =>
+        Close(one =>
+            one.HasFailed
+            || options.Time.GetElapsedTime(one.UsedAt)
+                > (_mounted.IndexOf(one) < _mounted.Count - MostIdle ? s_idle : s_longestIdle)
+        );
 
     public void Dispose()
     {

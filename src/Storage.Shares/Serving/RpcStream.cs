@@ -8,8 +8,8 @@ using Storage.Wire;
 
 namespace Storage.Shares;
 
-/// <summary>Cuts a connection's bytes into calls (RFC 5531, section 11), runs them side by side, and sends their replies.
-/// A call is read only when the gateway's memory has room for it and for its reply.</summary>
+/// <summary>Cuts a connection's bytes into calls (RFC 5531, section 11), runs them side by side, and sends their
+/// replies. A call is read only when the gateway's memory has room for it and for its reply.</summary>
 internal sealed class RpcStream
 {
     private const int MarkBytes = 4;
@@ -29,6 +29,7 @@ internal sealed class RpcStream
     private long _queuedCost;
     private int _calls;
     private bool _isClosed;
+    private bool _isStarved;
 
     public RpcStream(IByteStream stream, ShareTenure tenure, ShareGrant grant, ShareLoop owner)
     {
@@ -101,6 +102,7 @@ internal sealed class RpcStream
     public void OnClosed()
     {
         _isClosed = true;
+        SetStarved(false);
         _memory.Give(_queuedCost + (_record.Buffer is null ? 0 : _recordCost));
         _record.Buffer?.Release();
         (_record, _queuedCost) = (default, 0);
@@ -123,13 +125,22 @@ internal sealed class RpcStream
 
     private bool TryTake(int cost)
     {
-        bool hasRoom = _calls < MostCalls && !_stream.IsCongested && _memory.TryTake(cost);
+        bool isHeldBack = _calls > 0 && _memory.Held > RequestMemory.MostHeldBack && _tenure.IsHoldingBack;
+        bool mayTake = _calls < MostCalls && !_stream.IsCongested && !isHeldBack;
+        bool hasRoom = mayTake && _memory.TryTake(cost);
+        SetStarved(mayTake && !hasRoom && _calls == 0);
         if (!hasRoom)
         {
             _stream.PauseReceiving();
         }
 
         return hasRoom;
+    }
+
+    private void SetStarved(bool isStarved)
+    {
+        _tenure.StarvedConnections += (isStarved ? 1 : 0) - (_isStarved ? 1 : 0);
+        _isStarved = isStarved;
     }
 
     private void Resume()

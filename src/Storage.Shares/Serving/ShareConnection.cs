@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Net;
 using Storage.Gateway;
 using Storage.Nfs;
@@ -28,8 +29,7 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
     private ShareHost? _host;
     private RpcStream? _calls;
     private StreamRelay? _relay;
-
-    public Guid Share => share;
+    private bool _hasBegun;
 
     public IByteStream Stream { get; private set; } = null!;
 
@@ -38,6 +38,8 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
     public TimeSpan AcceptedAt { get; private set; } = owner.Loop.Now;
 
     public bool MayBeDisplaced => Stream is not null && _grant is null;
+
+    private bool IsRouted => _calls is not null || _relay is { IsConnected: true };
 
     public void OnConnected(IByteStream stream)
     {
@@ -74,13 +76,13 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
             Close();
         }
 
-        if (IsEnding || (_calls is null && _relay is null))
+        if (IsEnding || !IsRouted)
         {
             stream.PauseReceiving();
             return 0;
         }
 
-        return _calls?.OnReceived(data) ?? _relay!.OnClientReceived(data);
+        return !_hasBegun && !TryBegin(data.Span) ? 0 : _calls?.OnReceived(data) ?? _relay!.OnClientReceived(data);
     }
 
     public void OnPayload(IByteStream stream, BufferSegment payload) => _calls!.OnPayload();
@@ -121,7 +123,7 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
 
     public bool TryWaitAgain()
     {
-        if (_calls is not null || _relay is { IsConnected: true })
+        if (IsRouted)
         {
             Close();
         }
@@ -161,6 +163,12 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
             _owner.Options.ConnectionFailed($"{_address}", "it has stood still in the middle of a call");
             Close();
         }
+        else if (_host is not null && !IsRouted && _owner.Loop.Now - AcceptedAt > ShareLoop.StallPeriod)
+        {
+            // A connection that waits reads nothing, and so would never learn that its client has left.
+            _host.NoteWaiting();
+            Close();
+        }
     }
 
     void IMovingConnection.Depart() => _owner.Table.Depart(this);
@@ -190,6 +198,31 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
         }
     }
 
+    // While a connection has waited, its client may have sent the same calls another way, and newer ones after them.
+    // Sessions protect NFS 4 from that. A client of NFS 3 has to connect again, and send what it still wants.
+    private bool TryBegin(ReadOnlySpan<byte> call)
+    {
+        const int ProgramAt = 16;
+        if (_owner.Loop.Now - AcceptedAt <= _host!.LongestStall)
+        {
+            return _hasBegun = true;
+        }
+
+        if (call.Length >= ProgramAt + (3 * sizeof(uint)))
+        {
+            _hasBegun =
+                BinaryPrimitives.ReadUInt32BigEndian(call[ProgramAt..]) != RpcLimits.NfsProgram
+                || BinaryPrimitives.ReadUInt32BigEndian(call[(ProgramAt + 4)..]) != 3
+                || BinaryPrimitives.ReadUInt32BigEndian(call[(ProgramAt + 8)..]) == 0;
+            if (!_hasBegun)
+            {
+                Close();
+            }
+        }
+
+        return _hasBegun;
+    }
+
     // With this answer a mount says at once that access is denied. If the connection were only closed, it would hang.
     private int Refuse(ReadOnlySpan<byte> call)
     {
@@ -197,7 +230,8 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
         if (call.Length >= MarkAndIdBytes && !IsEnding)
         {
             using var reply = new XdrWriter();
-            reply.WriteFixed(call[4..MarkAndIdBytes]).Write(1).Write(1).Write(1).Write(5).SendTo(Stream); // AUTH_TOOWEAK
+            reply.WriteFixed(call[4..MarkAndIdBytes]);
+            reply.Write(1).Write(1).Write(1).Write(5).SendTo(Stream); // a reply that denies, with AUTH_TOOWEAK
             IsEnding = true;
             Stream.CloseWhenFlushed();
         }

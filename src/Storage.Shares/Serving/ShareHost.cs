@@ -6,8 +6,9 @@ using Storage.Wire;
 
 namespace Storage.Shares;
 
-/// <summary>A connection of a share's client. After it was attached it gets at most one of the first two calls, and then
-/// perhaps the last one. Until then it waits, so that it need not connect again while the share changes hands.</summary>
+/// <summary>A connection of a share's client. After it was attached it gets at most one of the first two calls, and
+/// then perhaps the last one. Until then it waits, so that it need not connect again while the share changes
+/// hands.</summary>
 public interface IShareClient
 {
     /// <summary>This gateway owns the share, and takes calls.</summary>
@@ -21,6 +22,9 @@ public interface IShareClient
     /// answers, so that its client sends the unanswered calls again.</summary>
     /// <returns>True if it stays attached, and waits to be told anew.</returns>
     bool TryWaitAgain();
+
+    /// <summary>Ends the connection.</summary>
+    void Close();
 }
 
 /// <summary>What the shares on one loop of a gateway have in common.</summary>
@@ -32,9 +36,9 @@ public sealed record ShareContext(GatewayCore Core, PageCache Cache, ShareProble
 
 /// <summary>
 /// One share at one gateway, for as long as it has clients there. The host waits for the volume's lock, and has its
-/// clients relayed to the holder meanwhile. So each gateway with a client watches the owner, and takes over when that is
-/// gone. With the lock it mounts the share and serves it. Whatever goes wrong ends this one share's connections, and the
-/// host begins anew. Used on the volume's loop.
+/// clients relayed to the holder meanwhile. So each gateway with a client watches the owner, and takes over when that
+/// is gone. With the lock it mounts the share and serves it. Whatever goes wrong ends this one share's connections, and
+/// the host begins anew. Used on the volume's loop.
 /// </summary>
 /// <param name="context">The loop's part of the gateway.</param>
 /// <param name="uuid">The UUID of the share's volume.</param>
@@ -53,6 +57,7 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
     private long _usedAt;
     private long _tickedAt;
     private bool _isStopping;
+    private bool _isOpen;
     private bool _hasRunOutOfRoom;
 
     /// <summary>Raised when it has no clients any more, and has closed the volume. It is not used again.</summary>
@@ -67,10 +72,12 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
     /// <summary>Whether its connections are relayed.</summary>
     public bool IsRelaying => _holder is not null;
 
-    /// <summary>The gateway has stood still for so long that relayed clients may have sent their calls again another way.
-    /// An old write of NFS 3 that is passed on now could undo a newer one.</summary>
-    public bool HasStalled =>
-        IsRelaying && _time.GetElapsedTime(_tickedAt) > LockLease.TermOf(context.Core.Store.LockTimes);
+    /// <summary>The gateway has stood still for so long that relayed clients may have sent their calls again another
+    /// way. An old write of NFS 3 that is passed on now could undo a newer one.</summary>
+    public bool HasStalled => IsRelaying && _time.GetElapsedTime(_tickedAt) > LongestStall;
+
+    /// <summary>For how long a call may lie here before it counts as old.</summary>
+    internal TimeSpan LongestStall => LockLease.TermOf(context.Core.Store.LockTimes);
 
     private bool IsWanted =>
         !_isStopping && (_clients.Count > 0 || _time.GetElapsedTime(_usedAt) < s_idle || Tenure?.IsBusy == true);
@@ -98,6 +105,21 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
         return _running ?? Task.CompletedTask;
     }
 
+    /// <summary>A connection has waited in vain. Why the volume does not open or mount is told elsewhere.</summary>
+    internal void NoteWaiting()
+    {
+        if (_isOpen)
+        {
+            context.Problems.NoteUnserved(
+                uuid,
+                _name,
+                _holder is null
+                    ? "its lock cannot be taken; see whether its pool takes writes"
+                    : $"{_holder} has it, and cannot be reached"
+            );
+        }
+    }
+
     private async Task RunAsync()
     {
         await Task.Yield();
@@ -116,6 +138,8 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
             }
         }
 
+        // Whoever has waited for a host that was stopped has to connect again.
+        _clients.ToList().ForEach(client => client.Close());
         Ended?.Invoke();
     }
 
@@ -126,6 +150,7 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
             ShareVolume volume = await ShareVolume.OpenAsync(context.Core, uuid, default);
             try
             {
+                _isOpen = true;
                 await ServeAsync(volume);
                 return true;
             }
@@ -135,6 +160,7 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
             }
             finally
             {
+                _isOpen = false;
                 SetRoute(null, null);
                 await volume.CloseAsync();
             }
@@ -228,7 +254,6 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
         }
         else if (_holder is not null)
         {
-            context.Problems.NoteRelayed(uuid);
             client.RelayTo(_holder);
         }
     }

@@ -54,13 +54,8 @@ public sealed class ShareLoop : IDisposable
             _hosts.Add(share, host = new ShareHost(_context, share));
             host.Ended += () =>
             {
-                // A connection may have come while a stopped host was closing its volume.
                 _hosts.Remove(share);
                 home?.Dispose();
-                Array.ForEach(
-                    Array.FindAll(Table.ToArray(), other => other.Share == share && !other.MayBeDisplaced),
-                    other => other.Close()
-                );
             };
         }
 

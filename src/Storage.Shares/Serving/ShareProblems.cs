@@ -82,11 +82,9 @@ public sealed class ShareProblems(TimeProvider time, Action<string> warn)
 
     internal void NoteServed(Guid share, long incarnation)
     {
-        NoteRelayed(share);
+        Forget(share, Kind.Unserved, _ => true);
         Forget(share, Kind.Damage, problem => problem.Incarnation != incarnation);
     }
-
-    internal void NoteRelayed(Guid share) => Forget(share, Kind.Unserved, _ => true);
 
     private void Forget(Guid share, Kind kind, Predicate<Problem> which)
     {

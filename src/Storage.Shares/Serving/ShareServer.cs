@@ -1,6 +1,7 @@
 using System.Net;
 using Storage.Cluster;
 using Storage.Gateway;
+using Storage.Nfs;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
 using Storage.Reactor.Sockets;
@@ -53,8 +54,8 @@ public sealed class ShareServer : IRelayedShares
     /// <summary>Follows the map, and tries the ports again that it does not have. To be called a few times a second.
     /// </summary>
     /// <param name="map">The newest map.</param>
-    /// <param name="hasNeighbour">Another gateway runs on this machine. A port that is taken is no problem then, and this
-    /// gateway gets it when the other one ends.</param>
+    /// <param name="hasNeighbour">Another gateway runs on this machine. A port that is taken is no problem then, and
+    /// this gateway gets it when the other one ends.</param>
     /// <returns>What is wrong with shares, as <see cref="ShareProblems.Summarize"/> says it.</returns>
     public (string Damaged, string Unserved) Follow(ClusterMap map, bool hasNeighbour)
     {
@@ -156,6 +157,10 @@ public sealed class ShareServer : IRelayedShares
         }
     }
 
+    // Each node has the same loopback addresses, but its clients are not those of the others.
+    private string HostOf(IPAddress address) =>
+        IPAddress.IsLoopback(address) ? $"{address} at {Nfs4Client.HashOf(_first.Core.Options.Name):x}" : $"{address}";
+
     private ShareConnection? Accept(Guid share) =>
         _first.Table.TryAccept(() =>
             new ShareConnection(_first, share, address =>
@@ -163,7 +168,7 @@ public sealed class ShareServer : IRelayedShares
                 && ShareRecord.Find(_first.Core.Store.Client.Map!, share)?.RuleFor(address) is { } rule
                     ? new RelayRequest(
                         share,
-                        $"{(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address)}",
+                        HostOf(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address),
                         rule.IsReadOnly,
                         rule.AllowsRoot
                     )

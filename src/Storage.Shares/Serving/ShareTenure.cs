@@ -9,9 +9,9 @@ using Storage.Wire;
 
 namespace Storage.Shares;
 
-/// <summary>A share's mounted file system and its NFS server, from when a gateway takes the volume's lock until it loses
-/// it. While the lock is not confirmed, no call begins and none is answered, not even from memory: another gateway may
-/// have given a client's lock away by then.</summary>
+/// <summary>A share's mounted file system and its NFS server, from when a gateway takes the volume's lock until it
+/// loses it. While the lock is not confirmed, no call begins and none is answered, not even from memory: another
+/// gateway may have given a client's lock away by then.</summary>
 public sealed class ShareTenure : INfsHost, IDisposable
 {
     private static readonly TimeSpan s_withoutRoom = TimeSpan.FromSeconds(10);
@@ -51,6 +51,13 @@ public sealed class ShareTenure : INfsHost, IDisposable
 
     /// <summary>Why the file system has stopped; null while it runs.</summary>
     internal ShareStoppedException? Failure { get; private set; }
+
+    /// <summary>The connections whose next call waits for the gateway's memory, with their renewals behind
+    /// it.</summary>
+    internal int StarvedConnections { get; set; }
+
+    /// <summary>Requests wait before the volume's limits.</summary>
+    internal bool IsHoldingBack => _volume.Session.IsHoldingBack;
 
     /// <summary>It has work although no client may be connected.</summary>
     internal bool IsBusy => _server.Clients > 0 || _server.IsInGrace || _files.IsReclaiming;
@@ -130,10 +137,8 @@ public sealed class ShareTenure : INfsHost, IDisposable
                 }
             },
         };
-        ShareFileSystem files = await ShareFileSystem.MountAsync(
-            new ShareDisk(volume.Limited, volume.Unlimited),
-            options
-        );
+        var disk = new ShareDisk(volume.Limited, volume.Unlimited);
+        ShareFileSystem files = await ShareFileSystem.MountAsync(disk, options);
         var tenure = new ShareTenure(volume, files, store.Time);
         try
         {
@@ -156,7 +161,11 @@ public sealed class ShareTenure : INfsHost, IDisposable
         if (_volume.IsOwned && Failure is null)
         {
             _files.Tick();
-            _server.Tick(passed < s_longestTick ? passed : s_longestTick);
+            _server.Tick(
+                StarvedConnections > 0 ? TimeSpan.Zero
+                : passed < s_longestTick ? passed
+                : s_longestTick
+            );
         }
     }
 

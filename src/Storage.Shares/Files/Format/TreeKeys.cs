@@ -28,7 +28,7 @@ internal enum KeyKind : byte
     /// <summary>A file that was removed or cut, and still has something to be freed: no value.</summary>
     Orphan = 7,
 
-    /// <summary>The name of a client that may reclaim its state: one byte of marks.</summary>
+    /// <summary>The name of a client that may reclaim its state: one byte of marks, and a note.</summary>
     Client = 8,
 
     // These belong to a file.

@@ -33,7 +33,7 @@ internal sealed class FileCheck(ProblemList problems)
             case (true, KeyKind.Orphan):
                 _orphans.Add((ulong)TreeKeys.NumberOf(entry.Key));
                 break;
-            case (true, KeyKind.Client) when entry.Value is [not 0]:
+            case (true, KeyKind.Client) when entry.Value is [not 0, ..]:
                 break;
             case (false, KeyKind.Inode) when entry.Key.Length == TreeKeys.PrefixBytes:
                 Begin(Inode.Decode(owner, entry.Value));

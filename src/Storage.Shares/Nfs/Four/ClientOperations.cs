@@ -41,6 +41,17 @@ internal sealed class ClientOperations(Nfs4State state, long incarnation)
             return status;
         }
 
+        // Either the recorded client comes back, and the name is in use, or its grace ends.
+        if (state.Grace.AwaitsNamesake(name, verifier, Nfs4Client.HashOf(compound.Call.Grant.Host)))
+        {
+            return NfsStatus.Delay;
+        }
+
+        if (client is not null && client.User != compound.Caller.User)
+        {
+            state.EndEarlierLife(name); // it has no state
+        }
+
         if (client?.Verifier != verifier || client.User != compound.Caller.User)
         {
             client = state.Clients.TryAdd(name, verifier, compound.Caller.User, compound.Call.Grant.Host);

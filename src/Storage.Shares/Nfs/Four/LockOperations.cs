@@ -30,7 +30,7 @@ internal sealed class LockOperations(ExportedFiles files, Nfs4State state)
             !open.Access.HasFlag(range.IsExclusive ? OpenModes.Write : OpenModes.Read) ? NfsStatus.OpenMode
             : isReclaim ? state.Grace.JudgeReclaim(client, ClientMarks.Locks)
             : !client.HasReclaimed ? NfsStatus.Grace
-            : (NfsStatus)await state.Rights.GrantAsync(client.Name, ClientMarks.Opens | ClientMarks.Locks);
+            : (NfsStatus)await state.Rights.GrantAsync(client, ClientMarks.Opens | ClientMarks.Locks);
         if (status == NfsStatus.Ok && !isReclaim)
         {
             await state.Waits.WhileAsync(compound, () =>
@@ -44,7 +44,8 @@ internal sealed class LockOperations(ExportedFiles files, Nfs4State state)
             : client.IsGone ? NfsStatus.BadSession
             : !client.States.ContainsKey(named.Id.Number) ? NfsStatus.BadStateId
             : !isReclaim && state.Grace.Awaits(ClientMarks.Locks) ? NfsStatus.Grace
-            : !state.Opens.HasRoomFor(client) || !HasRoomForRange(open) ? NfsStatus.NoSpace
+            : !state.Opens.HasRoomFor(client, open.Locks.Count) || !state.Opens.HasRoomForRange(open)
+                ? NfsStatus.NoSpace
             : WriteConflict(compound, open.File, owner, range);
         if (status != NfsStatus.Ok)
         {
@@ -78,7 +79,7 @@ internal sealed class LockOperations(ExportedFiles files, Nfs4State state)
         }
 
         // Only the middle of a lock leaves more ranges than there were.
-        if (!HasRoomForRange(locks) && locks.File.WouldSplit(locks, range))
+        if (!state.Opens.HasRoomForRange(locks) && locks.File.WouldSplit(locks, range))
         {
             return NfsStatus.NoSpace;
         }
@@ -98,9 +99,6 @@ internal sealed class LockOperations(ExportedFiles files, Nfs4State state)
         state.Opens.Free(locks);
         return NfsStatus.Ok;
     }
-
-    private static bool HasRoomForRange(HeldState held) =>
-        held.Client.Ranges < OpenFileTable.MostOfClient && held.File.LockedRanges < OpenFileTable.MostRangesOfFile;
 
     private static LockType ReadType(XdrReader from) => (LockType)from.ReadAtMost((int)LockType.WaitingWrite);
 

@@ -132,7 +132,10 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
 
         if (request.IsReclaim)
         {
-            return state.Grace.JudgeReclaim(compound.Client, request.Marks);
+            // The record learns this server's lease. If it has no room, the old one has to do.
+            NfsStatus status = state.Grace.JudgeReclaim(compound.Client, request.Marks);
+            _ = status == NfsStatus.Ok ? await state.Rights.GrantAsync(compound.Client, request.Marks) : default;
+            return status;
         }
 
         ClientMarks conflicts = request.Denies == OpenModes.None ? ClientMarks.Denials : ClientMarks.Opens;
@@ -144,7 +147,7 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
 
         // Where not even the record has room, a plain open still has to work: files must stay readable. Its client then
         // opens the file anew after a failover.
-        FileError error = await state.Rights.GrantAsync(compound.Client.Name, request.Marks);
+        FileError error = await state.Rights.GrantAsync(compound.Client, request.Marks);
         return error == FileError.NoSpace && request.Denies == OpenModes.None ? NfsStatus.Ok : (NfsStatus)error;
     }
 
@@ -183,13 +186,13 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
         );
     }
 
-    // The mode does not count for a file's creator, nor for a reclaim: it may have changed since the first open.
+    // The mode does not count for a file's creator, nor for its owner's reclaim, which may be that of a creator.
     private NfsStatus Judge(Compound compound, OpenRequest request, Target target)
     {
         (FileCaller caller, Inode file, Nfs4Client client) = (compound.Caller, target.File, compound.Client);
         bool isAllowed =
             target.IsNew
-            || request.IsReclaim
+            || (request.IsReclaim && caller.Owns(file))
             || (
                 (
                     !request.Access.HasFlag(OpenModes.Read)
@@ -205,7 +208,8 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
             : client.IsGone ? NfsStatus.BadSession
             : state.Opens.Find(target.Handle)?.Allows(request.Access, request.Denies, own) == false
                 ? (request.IsReclaim ? NfsStatus.ReclaimConflict : NfsStatus.ShareDenied)
-            : own is null && !state.Opens.HasRoomFor(client) ? NfsStatus.NoSpace
+            : own is null && !state.Opens.HasRoomFor(client, state.Opens.Find(target.Handle)?.Opens.Count ?? 0)
+                ? NfsStatus.NoSpace
             : NfsStatus.Ok;
     }
 

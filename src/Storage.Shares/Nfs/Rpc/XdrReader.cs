@@ -21,7 +21,8 @@ public sealed class XdrReader(BufferSegment bytes)
     /// <summary>Reads an unsigned hyper.</summary>
     public ulong ReadUInt64() => BinaryPrimitives.ReadUInt64BigEndian(ReadFixed(sizeof(ulong)).Span);
 
-    /// <summary>Reads an offset or a length. One beyond 63 bits becomes the largest long, which no file reaches.</summary>
+    /// <summary>Reads an offset or a length. One beyond 63 bits becomes the largest long, which no file
+    /// reaches.</summary>
     public long ReadOffset() => (long)Math.Min(ReadUInt64(), long.MaxValue);
 
     /// <summary>Reads a bool.</summary>

@@ -3,7 +3,8 @@ using Storage.Reactor;
 
 namespace Storage.Nfs;
 
-/// <summary>The procedures of NFS 3 that change the share. The handle that they get is one that may be changed.</summary>
+/// <summary>The procedures of NFS 3 that change the share. The handle that they get is one that may be
+/// changed.</summary>
 internal sealed class Nfs3Changes(ExportedFiles files)
 {
     private const int FileSync = 2;

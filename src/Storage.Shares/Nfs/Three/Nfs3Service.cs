@@ -29,10 +29,12 @@ internal enum Nfs3Procedure
 }
 
 /// <summary>Serves NFS 3. It remembers the last replies to calls that must not run twice, because a client repeats its
-/// calls when a connection breaks.</summary>
+/// calls when a connection breaks. Writes are among them: a first try that arrives late would undo newer
+/// ones.</summary>
 internal sealed class Nfs3Service(ExportedFiles files)
 {
-    private const int MostRemembered = 4096;
+    private const int MostRemembered = 16_384;
+    private const int ComparedBytes = 1024;
 
     private readonly Nfs3Queries _queries = new(files);
     private readonly Nfs3Changes _changes = new(files);
@@ -43,18 +45,19 @@ internal sealed class Nfs3Service(ExportedFiles files)
     {
         if (
             (Nfs3Procedure)call.Procedure
-            is not (Nfs3Procedure.SetAttributes or (>= Nfs3Procedure.Create and <= Nfs3Procedure.Link))
+            is not (Nfs3Procedure.SetAttributes or (>= Nfs3Procedure.Write and <= Nfs3Procedure.Link))
         )
         {
             await AnswerAsync(call);
             return;
         }
 
+        ReadOnlySpan<byte> arguments = call.Arguments.Bytes.Span[call.Arguments.Position..];
         var id = new CallId(
             call.Grant.Host,
             call.Id,
             call.Procedure,
-            Crc32C.Compute(call.Arguments.Bytes.Span[call.Arguments.Position..])
+            Crc32C.Compute(arguments[..Math.Min(arguments.Length, ComparedBytes)])
         );
         if (_replies.TryGetValue(id, out Task<byte[]>? first))
         {

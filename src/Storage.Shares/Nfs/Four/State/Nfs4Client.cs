@@ -1,3 +1,7 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+using System.Text;
+
 namespace Storage.Nfs;
 
 /// <summary>One life of a client of NFS 4, from its EXCHANGE_ID until it restarts, leaves or lets its lease run out.
@@ -18,6 +22,8 @@ internal sealed class Nfs4Client(ulong id, string name, ulong verifier, uint use
     public uint User => user;
 
     public string Host => host;
+
+    public ulong HostHash { get; } = HashOf(host);
 
     /// <summary>It has created a session.</summary>
     public bool IsConfirmed { get; set; }
@@ -46,6 +52,9 @@ internal sealed class Nfs4Client(ulong id, string name, ulong verifier, uint use
     public List<Nfs4Session> Sessions { get; } = [];
 
     public Dictionary<ulong, HeldState> States { get; } = [];
+
+    public static ulong HashOf(string host) =>
+        BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(host)));
 
     /// <summary>Finds one of its states.</summary>
     /// <param name="stateId">What the client has sent.</param>

@@ -77,7 +77,8 @@ internal sealed class SessionSlot
     }
 
     /// <param name="client">The session's client.</param>
-    /// <param name="reply">See <see cref="Reply"/>. Null if the request gets no answer, so that it may run again.</param>
+    /// <param name="reply">See <see cref="Reply"/>. Null if the request gets no answer, so that it may run
+    /// again.</param>
     public void End(Nfs4Client client, byte[]? reply)
     {
         (IsBusy, Reply, Sequence) = (false, reply, reply is null ? Sequence - 1 : Sequence);

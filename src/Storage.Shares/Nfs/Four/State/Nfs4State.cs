@@ -13,19 +13,14 @@ internal sealed class Nfs4State
     private readonly SerialWork _revocations;
     private bool _keepsOrphans = true;
 
-    public Nfs4State(
-        ExportedFiles files,
-        List<(byte[] Name, ClientMarks Marks)> recorded,
-        MountOptions options,
-        TimeSpan lease
-    )
+    public Nfs4State(ExportedFiles files, List<ClientRecord> recorded, MountOptions options, TimeSpan lease)
     {
         (_files, Lease) = (files, lease);
         Waits = new StateWaits(options.Time);
         Clients = new ClientTable(options.Random);
         Opens = new OpenFileTable(files, Waits, (uint)options.Random.Next(1, int.MaxValue));
-        Rights = new ReclaimRights(files.Live.Clients, recorded);
-        Grace = new GracePeriod(Rights.Recorded, lease * 1.5);
+        Rights = new ReclaimRights(files.Live.Clients, recorded, lease);
+        Grace = new GracePeriod(Rights.Recorded);
         _revocations = new SerialWork(files.Live.Parts.Store.Background, RevokeAsync);
         FollowGrace();
     }
@@ -53,32 +48,32 @@ internal sealed class Nfs4State
     /// <summary>Confirms a client. If it has restarted, what its earlier life held is free.</summary>
     public void Confirm(Nfs4Client client)
     {
-        if (Clients.Find(client.Name, isConfirmed: true) is { } earlier)
+        EndEarlierLife(client.Name);
+        Clients.Confirm(client);
+    }
+
+    /// <summary>Ends the confirmed client of a name at once. Its record is left to its successor.</summary>
+    public void EndEarlierLife(string name)
+    {
+        if (Clients.Find(name, isConfirmed: true) is { } earlier)
         {
             Clients.Remove(earlier);
             Opens.CloseAll(earlier);
         }
-
-        Clients.Confirm(client);
     }
 
     /// <summary>Ends a client. Its opens and locks are freed once its record is gone.</summary>
     /// <returns>When that has been tried.</returns>
     public Task ExpelAsync(Nfs4Client client)
     {
-        Clients.Remove(client);
-        if (!client.IsConfirmed)
-        {
-            return Task.CompletedTask;
-        }
-
-        _leaving.Add(client);
-        return _revocations.RunAsync();
+        Expel(client);
+        return _leaving.Count > 0 ? _revocations.RunAsync() : Task.CompletedTask;
     }
 
     public void Tick(TimeSpan passed)
     {
         Grace.Tick(passed);
+        Opens.Ranges = Clients.All.Sum(client => client.Ranges);
         foreach (Nfs4Client client in Clients.All.ToList())
         {
             // One that has reclaimed only a part must lose all, or it could reclaim the rest from the next server.
@@ -88,7 +83,7 @@ internal sealed class Nfs4State
                 || (Grace.IsOver && client.IsConfirmed && Grace.Missing.Contains(client.Name))
             )
             {
-                _ = ExpelAsync(client);
+                Expel(client);
             }
         }
 
@@ -98,6 +93,15 @@ internal sealed class Nfs4State
         }
 
         Waits.Wake();
+    }
+
+    private void Expel(Nfs4Client client)
+    {
+        Clients.Remove(client);
+        if (client.IsConfirmed)
+        {
+            _leaving.Add(client);
+        }
     }
 
     // What cannot be written now, in a full pool, is tried again with the next tick.

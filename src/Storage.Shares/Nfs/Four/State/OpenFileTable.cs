@@ -7,24 +7,35 @@ namespace Storage.Nfs;
 /// <param name="server">Tells this server's states from those of its predecessors; neither 0 nor all ones.</param>
 internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, uint server)
 {
-    /// <summary>The most opens and lock owners of one client, and the most ranges that it may lock.</summary>
-    public const int MostOfClient = 100_000;
+    // The most opens and lock owners of one client, and the most ranges that it may lock.
+    private const int MostOfClient = 100_000;
 
-    /// <summary>The most locked ranges of one file. Each request for a lock looks at all of them.</summary>
-    public const int MostRangesOfFile = 10_000;
+    // The most opens, and the most locked ranges, of one file. Each request for another one looks at all of them.
+    private const int MostOfFile = 10_000;
 
-    private const int MostOfShare = 500_000;
+    private const int MostRanges = 500_000;
+    private const long MostBytes = 128 << 20;
+    private const int BytesOfState = 400; // without the name of its owner
 
     private readonly Dictionary<FileHandle, OpenFile> _open = [];
     private ulong _lastNumber;
-    private int _states;
+    private long _bytes;
+
+    /// <summary>The ranges that all clients had locked a moment ago.</summary>
+    public int Ranges { get; set; }
 
     public OpenFile? Find(FileHandle handle) => _open.GetValueOrDefault(handle);
 
     public OpenState? Find(FileHandle handle, Nfs4Client client, string owner) =>
         Find(handle)?.Opens.Find(open => open.Client == client && open.Owner == owner);
 
-    public bool HasRoomFor(Nfs4Client client) => client.States.Count < MostOfClient && _states < MostOfShare;
+    /// <param name="client">Wants another open or lock owner.</param>
+    /// <param name="siblings">The opens of that file, or the lock owners of that open.</param>
+    public bool HasRoomFor(Nfs4Client client, int siblings) =>
+        client.States.Count < MostOfClient && siblings < MostOfFile && _bytes < MostBytes;
+
+    public bool HasRoomForRange(HeldState held) =>
+        held.Client.Ranges < MostOfClient && held.File.LockedRanges < MostOfFile && Ranges < MostRanges;
 
     /// <summary>Finds an owner's open, or adds one without any access. It takes over the caller's hold of the file.
     /// </summary>
@@ -50,11 +61,12 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, uint 
     public void Close(OpenState open)
     {
         open.Locks.ToList().ForEach(Free);
-        Remove(open, open.File.Opens);
-        if (open.File.Opens.Count == 0)
+        OpenFile file = open.File;
+        Remove(open, file.Opens);
+        if (file.Opens.Count == 0)
         {
-            _open.Remove(open.File.Handle);
-            files.Release(open.File.Handle);
+            _open.Remove(file.Handle);
+            files.Release(file.Handle);
         }
     }
 
@@ -73,7 +85,7 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, uint 
         state.Id = new StateId(0, server, ++_lastNumber);
         state.Client.States.Add(state.Id.Number, state);
         to.Add(state);
-        _states++;
+        _bytes += BytesOfState + (2 * state.Owner.Length);
         return state;
     }
 
@@ -82,6 +94,6 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, uint 
     {
         state.Client.States.Remove(state.Id.Number);
         from.Remove(state);
-        _states--;
+        _bytes -= BytesOfState + (2 * state.Owner.Length);
     }
 }

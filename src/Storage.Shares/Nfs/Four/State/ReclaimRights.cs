@@ -7,27 +7,29 @@ namespace Storage.Nfs;
 /// before it gets state, and its record is removed before that state goes to another client. Otherwise it could come
 /// back after a failover, and reclaim a lock that somebody else has held in between (RFC 8881, section 8.4.3).
 /// </summary>
-internal sealed class ReclaimRights(ClientRecords records, List<(byte[] Name, ClientMarks Marks)> stored)
+internal sealed class ReclaimRights(ClientRecords records, List<ClientRecord> stored, TimeSpan lease)
 {
-    private readonly Dictionary<string, ClientMarks> _durable = stored.ToDictionary(
+    private readonly Dictionary<string, ReclaimRight> _durable = stored.ToDictionary(
         one => Convert.ToHexString(one.Name),
-        one => one.Marks
+        ReclaimRight.Read
     );
     private Task _last = Task.CompletedTask;
 
-    public IReadOnlyDictionary<string, ClientMarks> Recorded => _durable;
+    public IReadOnlyDictionary<string, ReclaimRight> Recorded => _durable;
 
-    /// <summary>Makes sure that a client's record has some marks.</summary>
-    public ValueTask<FileError> GrantAsync(string name, ClientMarks marks) =>
-        _last.IsCompleted && _durable.GetValueOrDefault(name).HasFlag(marks)
-            ? new(FileError.None)
-            : new(ChangeAsync(name, marks));
+    /// <summary>Makes sure that a client's record has some marks, and describes the client as it is now.</summary>
+    public ValueTask<FileError> GrantAsync(Nfs4Client client, ClientMarks marks)
+    {
+        ReclaimRight known = _durable.GetValueOrDefault(client.Name);
+        var wanted = new ReclaimRight(known.Marks | marks, client.Verifier, client.HostHash, lease);
+        return _last.IsCompleted && known == wanted ? new(FileError.None) : new(ChangeAsync(client.Name, wanted));
+    }
 
     /// <summary>Makes sure that a client has no record.</summary>
-    public Task<FileError> RevokeAsync(string name) => ChangeAsync(name, ClientMarks.None);
+    public Task<FileError> RevokeAsync(string name) => ChangeAsync(name, default);
 
     // One at a time, so that a client which comes back is recorded after its old record was removed.
-    private Task<FileError> ChangeAsync(string name, ClientMarks marks)
+    private Task<FileError> ChangeAsync(string name, ReclaimRight right)
     {
         Task<FileError> change = RunAsync(_last);
         _last = change;
@@ -36,14 +38,14 @@ internal sealed class ReclaimRights(ClientRecords records, List<(byte[] Name, Cl
         async Task<FileError> RunAsync(Task before)
         {
             await Task.WhenAny(before);
-            FileError error = await records.MarkAsync(Convert.FromHexString(name), marks);
-            if (error == FileError.None && marks == ClientMarks.None)
+            FileError error = await records.MarkAsync(Convert.FromHexString(name), right.Marks, right.ToNote());
+            if (error == FileError.None && right.Marks == ClientMarks.None)
             {
                 _durable.Remove(name);
             }
             else if (error == FileError.None)
             {
-                _durable[name] = _durable.GetValueOrDefault(name) | marks;
+                _durable[name] = right with { Marks = _durable.GetValueOrDefault(name).Marks | right.Marks };
             }
 
             return error;

@@ -26,7 +26,8 @@ internal sealed class StateWaits(TimeProvider time)
         Wake();
     }
 
-    /// <summary>Waits while a condition holds, but not for long. The caller has to look at the condition again.</summary>
+    /// <summary>Waits while a condition holds, but not for long. The caller has to look at the condition
+    /// again.</summary>
     public async ValueTask WhileAsync(Compound compound, Func<bool> isBlocked)
     {
         Nfs4Client client = compound.Client;
