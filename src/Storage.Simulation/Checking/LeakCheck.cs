@@ -70,6 +70,9 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
                 .. cluster.Scenario.TargetHosts > 0
                     ? [remover.Do(() => remover.Workload!.RemoveListedAsync(Cluster.OperatorObjects.BlockTargets))]
                     : (Task[])[],
+                .. cluster.Scenario.ShareClients > 0
+                    ? [remover.Do(() => remover.Workload!.RemoveListedAsync("volume_activity"))]
+                    : (Task[])[],
             ];
             clock.AwaitAll(gateways, TimeSpan.FromSeconds(30), "gateways' signs of life are not removed");
         }

@@ -1,11 +1,12 @@
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Rpc.Admin;
+using Storage.Volumes;
 
 namespace Storage.Simulation.Clusters;
 
 /// <summary>The monitors' part in volumes, by an operator's commands.</summary>
-internal sealed class CommandAuthority(SimulatedCluster cluster) : IVolumeAuthority
+internal sealed class CommandAuthority(SimulatedCluster cluster) : IVolumeAuthority, IShareAuthority
 {
     public async ValueTask<ulong> CreateAsync(long pool, ulong request, CancellationToken cancellation) =>
         (
@@ -53,6 +54,22 @@ internal sealed class CommandAuthority(SimulatedCluster cluster) : IVolumeAuthor
             },
             ChangeReply.Parser
         );
+
+    public async ValueTask<Epoch> SetShareAsync(
+        Guid volume,
+        ShareRecord? before,
+        ShareRecord? after,
+        CancellationToken cancellation
+    )
+    {
+        var request = new ShareSetRequest
+        {
+            Volume = volume.ToString(),
+            Expected = before?.Encode() ?? "",
+            Record = after?.Encode() ?? "",
+        };
+        return new Epoch((await cluster.CommandAsync("ShareSet", request, ChangeReply.Parser)).Epoch);
+    }
 
     public async ValueTask<Epoch> FenceAsync(ulong lockOwner, CancellationToken cancellation)
     {

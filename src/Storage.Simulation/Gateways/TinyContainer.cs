@@ -4,6 +4,7 @@ using System.Text;
 using Storage.Block;
 using Storage.Gateway;
 using Storage.Luks;
+using Storage.Volumes;
 
 namespace Storage.Simulation.Gateways;
 
@@ -23,6 +24,13 @@ internal sealed class TinyContainer : IVolumeKeys
 
     /// <inheritdoc/>
     public Task<byte[]> FindAsync(VolumeName volume, CancellationToken cancellation) => Task.FromResult(Passphrase);
+
+    /// <summary>Opens an encrypted volume as a command does.</summary>
+    public static async Task<EncryptedVolume> UnlockAsync(Volume volume)
+    {
+        byte[] area = await LuksContainers.ReadContainerAsync(volume);
+        return new(volume, Content.Header, Content.Header.TryUnlock(Passphrase, area));
+    }
 
     private static byte[] Derive(byte[] secret) =>
         Rfc2898DeriveBytes.Pbkdf2(secret, Array.Empty<byte>(), 1, HashAlgorithmName.SHA256, LuksHeader.KeyLength);

@@ -309,6 +309,7 @@ internal static class NamedScenarios
         GatewayScenarios.Gateways,
         GatewayScenarios.ReadOnly,
         TargetScenario.Mix,
+        ShareScenario.Mix,
         LinkScenario.Mix,
         LinkScenario.Upkeep,
         new Scenario

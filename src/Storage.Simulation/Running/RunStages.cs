@@ -98,6 +98,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         Array.ForEach(beacons, beacon => beacon.Start());
         IGatewayStage? served =
             cluster.Scenario.TargetHosts > 0 ? new Targets.TargetStage(cluster, history, clock)
+            : cluster.Scenario.ShareClients > 0 ? new Shares.ShareStage(cluster, history, clock)
             : cluster.Scenario.BlockGateways > 0 ? new GatewayStage(cluster, history, clock)
             : null;
         var driver = new FaultDriver(

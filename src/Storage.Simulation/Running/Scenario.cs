@@ -204,6 +204,10 @@ public sealed record Scenario
     /// these, and have no other guests.</summary>
     public int TargetHosts { get; init; }
 
+    /// <summary>Clients of NFS, up to 16. With any, the <see cref="BlockGateways"/> serve a share to these, and have no
+    /// other guests. Every second one counts under a lock, and the others change files.</summary>
+    public int ShareClients { get; init; }
+
     /// <summary>Gateways that serve nobody, and report to the monitors as real ones do.</summary>
     public int ReportingGateways { get; init; }
 
@@ -306,7 +310,8 @@ public sealed record Scenario
             || Mirrors is not (0 or 1)
             || S3Gateways < 0
             || ReportingGateways < 0
-            || BlockGateways < (TargetHosts > 0 ? 1 : 0)
+            || BlockGateways < (TargetHosts + ShareClients > 0 ? 1 : 0)
+            || ShareClients is < 0 or > 16
             || TargetHosts is < 0 or > 16
             || BackfillBatchObjects < 1
             || RecoveryChunkBytes < 4096
@@ -430,6 +435,7 @@ public sealed record Scenario
             ("s3_gateways", S3Gateways),
             ("block_gateways", BlockGateways),
             ("target_hosts", TargetHosts),
+            ("share_clients", ShareClients),
             ("reporting_gateways", ReportingGateways),
             ("duration_s", Duration.TotalSeconds),
             ("healed_s", HealedDuration.TotalSeconds),
@@ -493,6 +499,7 @@ public sealed record Scenario
             "s3_gateways" => this with { S3Gateways = (int)number },
             "block_gateways" => this with { BlockGateways = (int)number },
             "target_hosts" => this with { TargetHosts = (int)number },
+            "share_clients" => this with { ShareClients = (int)number },
             "reporting_gateways" => this with { ReportingGateways = (int)number },
             "mirrors" => this with { Mirrors = (int)number },
             "sites" => this with { Sites = (int)number },

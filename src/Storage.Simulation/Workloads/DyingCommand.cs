@@ -13,7 +13,8 @@ namespace Storage.Simulation.Workloads;
 /// <param name="steps">Operations and orders that are carried out.</param>
 internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient client, int steps)
     : ForwardingClient(client),
-        IVolumeAuthority
+        IVolumeAuthority,
+        Volumes.IShareAuthority
 {
     private readonly CommandAuthority _authority = new(cluster);
     private int _left = steps;
@@ -73,6 +74,17 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
         Step();
         Fencing?.Invoke(lockOwner);
         return _authority.FenceAsync(lockOwner, cancellation);
+    }
+
+    public ValueTask<Epoch> SetShareAsync(
+        Guid volume,
+        ShareRecord? before,
+        ShareRecord? after,
+        CancellationToken cancellation
+    )
+    {
+        Step();
+        return _authority.SetShareAsync(volume, before, after, cancellation);
     }
 
     private void Step() => ObjectDisposedException.ThrowIf(_left-- <= 0, this);

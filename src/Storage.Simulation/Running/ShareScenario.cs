@@ -1,0 +1,21 @@
+using Storage.Simulation.Faults;
+
+namespace Storage.Simulation.Running;
+
+/// <summary>The mix <c>shares</c>: the small cluster of <c>targets</c>, whose gateways serve a share.</summary>
+internal static class ShareScenario
+{
+    public static Scenario Mix { get; } =
+        TargetScenario.Mix with
+        {
+            Name = "shares",
+            TargetHosts = 0,
+            ShareClients = 4,
+            Duration = TimeSpan.FromSeconds(15),
+            Faults = new SortedDictionary<FaultKind, double>(TargetScenario.Mix.Faults.ToDictionary())
+            {
+                [FaultKind.CrawlingDisk] = 0.5,
+                [FaultKind.HungDisk] = 0.5,
+            },
+        };
+}

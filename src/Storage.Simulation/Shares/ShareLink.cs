@@ -1,0 +1,179 @@
+using Storage.Files;
+using Storage.Nfs;
+using Storage.Reactor;
+using Storage.Shares;
+using Storage.Simulation.Processes;
+using Storage.Simulation.Workloads;
+
+namespace Storage.Simulation.Shares;
+
+/// <summary>One connection to one life of a gateway, in the place of TCP. Its near end runs as a client or as a
+/// relaying gateway. A gateway that stands still learns of the connection's end only after the calls before
+/// it.</summary>
+internal sealed class ShareLink : IShareClient
+{
+    private const int MostHops = 2;
+
+    private readonly ShareModel _model;
+    private readonly NodeLoop _near;
+    private readonly NodeLoop _far;
+    private readonly Random _draws;
+    private readonly ShareGrant _grant;
+    private readonly int _hops;
+    private readonly TaskCompletionSource _closed = new();
+
+    // The far end.
+    private readonly Queue<(byte[] Call, TaskCompletionSource<byte[]> Reply)> _waiting = new();
+    private ShareHost? _host;
+    private ShareTenure? _tenure;
+    private ShareLink? _onward;
+    private string? _holder;
+    private bool _hasHungUp;
+
+    /// <param name="gateway">The gateway, which is running.</param>
+    /// <param name="near">The process of the near end.</param>
+    /// <param name="model">The share.</param>
+    /// <param name="draws">Draws the delays.</param>
+    /// <param name="grant">What the client may do.</param>
+    /// <param name="hops">The gateways that have relayed the client so far.</param>
+    public ShareLink(ShareNode gateway, NodeLoop near, ShareModel model, Random draws, ShareGrant grant, int hops = 0)
+    {
+        (_near, _far, _model, _draws, _grant, _hops) = (near, gateway.Loop!, model, draws, grant, hops);
+        _far.Post(_ => _host = gateway.Attach(this), null);
+    }
+
+    public bool IsOpen => !_closed.Task.IsCompleted && _far.IsAlive;
+
+    /// <summary>Sends a call.</summary>
+    /// <returns>The reply; null if the connection has ended, or was closed after waiting too long.</returns>
+    public async Task<byte[]?> CallAsync(byte[] call, TimeSpan patience)
+    {
+        var reply = new TaskCompletionSource<byte[]>();
+        _far.Schedule(DrawDelay(), _ => Receive(call, reply), null);
+        using var timeout = new CancellationTokenSource();
+        await Task.WhenAny(reply.Task, _closed.Task, Task.Delay(patience, _near.TimeProvider, timeout.Token));
+        timeout.Cancel();
+        if (reply.Task.IsCompleted)
+        {
+            return await reply.Task;
+        }
+
+        Close();
+        return null;
+    }
+
+    /// <summary>The near end closes the connection.</summary>
+    public void Close()
+    {
+        if (_closed.TrySetResult())
+        {
+            _far.Post(_ => HangUp(), null);
+        }
+    }
+
+    void IShareClient.Serve(ShareTenure tenure)
+    {
+        _tenure = tenure;
+        PassOn();
+    }
+
+    void IShareClient.RelayTo(string holder)
+    {
+        _holder = _hops < MostHops ? holder : null;
+        PassOn();
+    }
+
+    bool IShareClient.TryWaitAgain()
+    {
+        _holder = null;
+        if (_tenure is not null || _onward is not null)
+        {
+            HangUp();
+        }
+
+        return !_hasHungUp;
+    }
+
+    void IShareClient.Close() => HangUp();
+
+    private void Receive(byte[] call, TaskCompletionSource<byte[]> reply)
+    {
+        _waiting.Enqueue((call, reply));
+        PassOn();
+    }
+
+    private void PassOn()
+    {
+        if (
+            !_hasHungUp
+            && _onward is null
+            && _model.Gateways.Find(other => other.Name == _holder) is { Loop.IsAlive: true } owner
+        )
+        {
+            _onward = new ShareLink(owner, _far, _model, _draws, _grant, _hops + 1);
+            owner.Cluster.Coverage.Count("share.relayed");
+        }
+
+        while (
+            !_hasHungUp
+            && (_tenure is not null || _onward is not null)
+            && _waiting.TryDequeue(out (byte[] Call, TaskCompletionSource<byte[]> Reply) next)
+        )
+        {
+            Workload.Watch(AnswerAsync(next.Call, next.Reply), _model.Failed);
+        }
+    }
+
+    private async Task AnswerAsync(byte[] call, TaskCompletionSource<byte[]> reply)
+    {
+        if (await (_onward?.CallAsync(call, TimeSpan.FromSeconds(30)) ?? ServeAsync(call)) is { } answer)
+        {
+            Tell(() => reply.SetResult(answer));
+        }
+        else
+        {
+            HangUp();
+        }
+    }
+
+    private async Task<byte[]?> ServeAsync(byte[] call)
+    {
+        PageBuffer record = BufferPool.Shared.Rent(call.Length);
+        using var reply = new XdrWriter();
+        try
+        {
+            call.CopyTo(record.Span);
+            await _tenure!.HandleAsync(record.Slice(0, call.Length), _grant, reply);
+            return reply.ToArray();
+        }
+        catch (ShareStoppedException)
+        {
+            return null;
+        }
+        finally
+        {
+            record.Release();
+        }
+    }
+
+    private void HangUp()
+    {
+        if (!_hasHungUp)
+        {
+            Tell(() => _closed.TrySetResult());
+            _hasHungUp = true;
+            _onward?.Close();
+            _host?.Detach(this);
+        }
+    }
+
+    private void Tell(Action arrive)
+    {
+        if (!_hasHungUp && _far.TryAct())
+        {
+            _near.Schedule(DrawDelay(), _ => arrive(), null);
+        }
+    }
+
+    private TimeSpan DrawDelay() => TimeSpan.FromMicroseconds(_draws.Next(50, 1000));
+}

@@ -1,0 +1,120 @@
+using System.Text;
+using Storage.Block;
+using Storage.Files;
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Gateways;
+using Storage.Simulation.Running;
+using Storage.Simulation.Targets;
+using Storage.Simulation.Workloads;
+using Storage.Volumes;
+
+namespace Storage.Simulation.Shares;
+
+/// <summary>The operator of the share. It grows the share, stops its owner, and checks snapshots while clients use it.
+/// </summary>
+internal sealed class ShareOperator(ClientNode node, ShareModel model) : Workload(node.Loop!, node.Cluster.NextRandom())
+{
+    private static readonly VolumeName s_share = new(SimulatedCluster.PoolName, "shared");
+
+    private int _snapshots;
+
+    private VolumeStore Store { get; } = TargetNode.NewStore(node);
+
+    /// <summary>Creates the share. The seed decides whether it is encrypted and has limits.</summary>
+    public async Task CreateAsync()
+    {
+        VolumeInfo info = await new ShareCreation(Store).CreateAsync(
+            s_share,
+            FileLimits.SmallestShare,
+            Draws.Next(3) == 0 ? TinyContainer.Content : null,
+            null,
+            null,
+            default
+        );
+        if (Draws.Next(3) == 0)
+        {
+            await Store.Settings.ChangeLimitsAsync(s_share, none => none.With(LimitKind.Operations, new RateLimit(60)));
+        }
+
+        await Store.Shares.ServeAsync(info, 0, rules => rules, default);
+        model.Uuid = info.Uuid;
+    }
+
+    /// <summary>When the clients have ended: checks the share once more, and removes it.</summary>
+    public async Task FinishAsync()
+    {
+        await SnapshotAsync();
+        while (true)
+        {
+            model.Gateways.ForEach(gateway => gateway.HandOver());
+            try
+            {
+                await Store.RemoveAsync(s_share);
+                return;
+            }
+            catch (VolumeException e) when (e.Problem == VolumeProblem.InUse)
+            {
+                await PauseAsync(TimeSpan.FromSeconds(0.5));
+            }
+        }
+    }
+
+    protected override async Task LaneAsync()
+    {
+        while (!IsStopped)
+        {
+            await PauseAsync(node.Cluster.Scenario.ThinkTime * 20, TimeSpan.FromSeconds(3));
+            switch (Draws.Next(4))
+            {
+                case 0:
+                    await Store.ResizeAsync(s_share, (await Store.GetAsync(s_share)).Size + (3 << 20));
+                    break;
+                case 1:
+                    model.Gateways.Find(gateway => gateway.IsOwner)?.HandOver();
+                    break;
+                default:
+                    await SnapshotAsync();
+                    break;
+            }
+        }
+    }
+
+    // A snapshot is what a crash at its moment would have left.
+    private async Task SnapshotAsync()
+    {
+        VolumeName name = s_share with { Snapshot = $"s{++_snapshots}" };
+        long least = model.Count;
+        await Store.CreateSnapshotAsync(name);
+        Volume snapshot = await Store.OpenAsync(name);
+        using EncryptedVolume? unlocked =
+            snapshot.Info.DataOffset > 0 ? await TinyContainer.UnlockAsync(snapshot) : null;
+        var disk = new ShareDisk((IVolume?)unlocked ?? snapshot);
+        if (await FileSystemCheck.RunAsync(disk, Store.Time, readsData: true) is { Problems: [var problem, ..] })
+        {
+            throw new SimulationFailedException($"{name} does not check clean: {problem}");
+        }
+
+        model.Expect(name.ToString(), await ReadCountAsync(disk), least);
+        await Store.RemoveSnapshotAsync(name);
+        node.Cluster.Coverage.Count("share.snapshot_checked");
+    }
+
+    private async Task<long> ReadCountAsync(ShareDisk disk)
+    {
+        using ShareFileSystem files = await ShareFileSystem.MountAsync(
+            disk,
+            new(Store.Time, Draws, new PageCache()) { IsReadOnly = true }
+        );
+        FileResult<FoundFile> found = await files.Directories.LookUpAsync(
+            FileCaller.Root,
+            Inode.RootNumber,
+            Encoding.ASCII.GetBytes(CountingUser.FileName)
+        );
+        var bytes = new byte[sizeof(long)];
+        using FileContent? content = found.IsOk
+            ? (await files.Reads.ReadAsync(new(FileCaller.Root, found.Value.File.Number), 0, bytes.Length)).Value
+            : null;
+        content?.CopyTo(bytes);
+        return BitConverter.ToInt64(bytes);
+    }
+}

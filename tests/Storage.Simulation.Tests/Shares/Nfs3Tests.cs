@@ -1,0 +1,144 @@
+using System.Text;
+using Storage.Nfs;
+using Storage.Simulation.Shares;
+using Xunit;
+using static Storage.Shares.Tests.ShareWorld;
+
+namespace Storage.Shares.Tests;
+
+public sealed class Nfs3Tests
+{
+    private const int AttributeBytes = 84;
+
+    private readonly ShareWorld _world = new();
+    private uint _lastCall;
+
+    [Theory]
+    [InlineData("/", NfsStatus.Ok, false)]
+    [InlineData("/team", NfsStatus.Ok, false)]
+    [InlineData("/team/sub/", NfsStatus.Ok, true)]
+    [InlineData("/sub", NfsStatus.Ok, true)]
+    [InlineData("/team/../..", NfsStatus.Ok, false)]
+    [InlineData("/other", NfsStatus.NoEntry, false)]
+    [InlineData("/team/file", NfsStatus.NotDirectory, false)]
+    public void AMountsPathMayBeginWithTheSharesName(string path, NfsStatus expected, bool isBelow) =>
+        _world.Run(async () =>
+        {
+            Nfs4Mount mount = _world.Mount("client");
+            byte[] below = await mount.MakeDirectoryAsync(null, "sub");
+            await WriteAllAsync(mount, "file", Pattern(1));
+
+            XdrReader reply = await MountAsync(path);
+
+            Assert.Equal(expected, (NfsStatus)reply.ReadUInt32());
+            Assert.Equal(isBelow, expected == NfsStatus.Ok && reply.ReadBytes().SequenceEqual(below));
+        });
+
+    [Fact]
+    public void ARepeatedRemovalSucceedsAgainAndANewOneDoesNot() =>
+        _world.Run(async () =>
+        {
+            await WriteAllAsync(_world.Mount("client"), "f", Pattern(1));
+            byte[] root = await RootAsync();
+
+            Assert.Equal(0u, (await RemoveAsync()).ReadUInt32());
+            _lastCall--;
+            Assert.Equal(0u, (await RemoveAsync()).ReadUInt32());
+            Assert.Equal(NfsStatus.NoEntry, (NfsStatus)(await RemoveAsync()).ReadUInt32());
+
+            Task<XdrReader> RemoveAsync() =>
+                CallAsync(Nfs3Procedure.Remove, to => to.WriteOpaque(root).WriteOpaque("f"u8));
+        });
+
+    [Fact]
+    public void AWriteThatArrivesAgainDoesNotUndoANewerOne() =>
+        _world.Run(async () =>
+        {
+            Nfs4Mount mount = _world.Mount("client");
+            MountedFile file = await mount.OpenAsync(null, "f");
+
+            await WriteAsync(Pattern(2000));
+            await WriteAsync(Pattern(2000, 2));
+            _lastCall -= 2;
+            await WriteAsync(Pattern(2000));
+
+            Assert.Equal(Pattern(2000, 2), await ReadAllAsync(mount, file));
+
+            async Task WriteAsync(byte[] data)
+            {
+                XdrReader reply = await CallAsync(Nfs3Procedure.Write, to =>
+                    to.WriteOpaque(file.Handle).WriteHyper(0).Write(data.Length).Write(2).WriteOpaque(data)
+                );
+                Assert.Equal(0u, reply.ReadUInt32());
+            }
+        });
+
+    [Fact]
+    public void AListingInSmallPiecesHasEachNameOnceAcrossAFailover() =>
+        _world.Run(async () =>
+        {
+            byte[] root = await RootAsync();
+            List<byte[]> names =
+            [
+                .. Enumerable
+                    .Range(1, 40)
+                    .Select(i => (byte[])[0xFF, (byte)(i + 200), .. new string('n', i).Select(c => (byte)c)]),
+            ];
+            foreach (byte[] name in names)
+            {
+                XdrReader created = await CallAsync(Nfs3Procedure.Create, to =>
+                    to.WriteOpaque(root).WriteOpaque(name).Write(1).WriteFixed(new byte[24])
+                );
+                Assert.Equal(0u, created.ReadUInt32());
+            }
+
+            var listed = new List<byte[]>();
+            for ((ulong cookie, bool isAtEnd) = (0, false); !isAtEnd; )
+            {
+                XdrReader from = await CallAsync(Nfs3Procedure.ReadDirectory, to =>
+                    to.WriteOpaque(root).WriteHyper(cookie).WriteHyper(0).Write(512)
+                );
+                Assert.Equal(0u, from.ReadUInt32());
+                Assert.InRange(from.Bytes.Length - from.Position, 0, 512);
+                _ = cookie == 0 ? _world.FailOver() : null;
+                for (from.ReadFixed(4 + AttributeBytes + 8); from.ReadBoolean(); cookie = from.ReadUInt64())
+                {
+                    from.ReadUInt64();
+                    listed.Add(from.ReadBytes());
+                }
+
+                isAtEnd = from.ReadBoolean();
+            }
+
+            Assert.Equal(
+                [
+                    [.. "."u8],
+                    [.. ".."u8],
+                    .. names,
+                ],
+                listed
+            );
+        });
+
+    private async Task<byte[]> RootAsync()
+    {
+        XdrReader reply = await MountAsync("/");
+        Assert.Equal(0u, reply.ReadUInt32());
+        return reply.ReadBytes();
+    }
+
+    private Task<XdrReader> MountAsync(string path) =>
+        CallAsync(100_005, 1, to => to.WriteOpaque(Encoding.UTF8.GetBytes(path)));
+
+    private Task<XdrReader> CallAsync(Nfs3Procedure procedure, Action<XdrWriter> arguments) =>
+        CallAsync(100_003, (uint)procedure, arguments);
+
+    private async Task<XdrReader> CallAsync(uint program, uint procedure, Action<XdrWriter> arguments)
+    {
+        using var call = new XdrWriter();
+        arguments(Nfs4Request.WriteHeader(call, ++_lastCall, program, version: 3, procedure, user: 0));
+        var reply = new XdrReader(Rent(await _world.CallAsync(call.ToArray(), Trusted)));
+        Assert.Equal([0, 0, 0, 1, .. new byte[16]], reply.ReadFixed(24).Span[4..].ToArray());
+        return reply;
+    }
+}
