@@ -52,6 +52,8 @@ internal static class Programs
         ["nbdcopy"] = "libnbd-bin",
         ["nbdfuse"] = "libnbd-bin",
         ["nbdinfo"] = "libnbd-bin",
+        ["nfs-cp"] = "libnfs-utils",
+        ["nfs-ls"] = "libnfs-utils",
         ["promtool"] = "prometheus",
         ["python:boto3"] = "python3-boto3",
         ["python:google.protobuf"] = "python3-protobuf",

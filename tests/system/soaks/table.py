@@ -260,6 +260,13 @@ def soaks(seed: int) -> list[Soak]:
             [*LINUX_GUEST, disk(7)],
         ),
         Soak(
+            "shares",
+            "[ROUNDS]",
+            "Two NFS clients of Linux count under a lock while gateways fail and a disk hangs: by default in 2 rounds.",
+            [Run(6, [2])],
+            [*LINUX_GUEST, disk(6)],
+        ),
+        Soak(
             "vhost",
             "[ROUNDS] [SEED]",
             "A guest verifies its vhost-user disk while its gateway is killed, the volume grows and moves, and the "

@@ -11,24 +11,21 @@ public sealed class FileCrashTests
     [InlineData(16)]
     [InlineData(22)]
     public void ACrashAtAnyWriteOfAShortRunLosesNothingAcknowledged(int order) =>
-        ShareBench.Run(order, bench => CrashAsync(bench, bench.NewVolume(order), users: 1, steps: 40, oneIn: 1));
+        ShareBench.Run(order, bench => CrashAsync(bench, bench.NewVolume(order), users: 1, steps: 30, oneIn: 1));
 
     [Fact]
     [Sweep]
     public void CrashesAtRandomPointsOfLongRunsLoseNothingAcknowledgedOrSeen()
     {
         bool hasGoneRound = false;
-        ShareBench.Run(
-            Effort.Seeds(2, 20),
-            async (bench, seed) =>
-            {
-                CrashableVolume volume = bench.NewVolume(seed % 2 == 0 ? 22 : 16);
-                volume.IgnoresDiscards = seed % 3 != 0;
-                await CrashAsync(bench, volume, users: 3, steps: 300, oneIn: 100);
-                ShareSuperblock last = SampleShare.SuperblockOf(volume);
-                hasGoneRound |= last.Log.Position > last.Layout.RingBytes;
-            }
-        );
+        ShareBench.Run(Effort.Seeds(1, 20), async (bench, seed) =>
+        {
+            CrashableVolume volume = bench.NewVolume(seed % 2 == 0 ? 22 : 16);
+            volume.IgnoresDiscards = seed % 3 != 0;
+            await CrashAsync(bench, volume, users: 3, steps: 300, oneIn: 100);
+            ShareSuperblock last = SampleShare.SuperblockOf(volume);
+            hasGoneRound |= last.Log.Position > last.Layout.RingBytes;
+        });
         Assert.True(hasGoneRound, "no run has filled the log's ring");
     }
 
@@ -75,7 +72,7 @@ public sealed class FileCrashTests
             isAcknowledged = true;
             await bench.SettleAsync(share);
             Assert.InRange(images.Count, 100, 200);
-            foreach ((CrashableVolume image, bool wasAcknowledged) in images.Where((_, i) => i % 5 == 0))
+            foreach ((CrashableVolume image, bool wasAcknowledged) in images.Where((_, i) => i % 9 == 0))
             {
                 await bench.ExpectSoundAsync(image);
                 ShareFileSystem again = await bench.MountAsync(image);

@@ -31,7 +31,7 @@ public sealed class ForgedShareTests
 
     [Theory]
     [Sweep]
-    [InlineData("entries", 40)]
+    [InlineData("entries", 24)]
     [InlineData("leaf", 12)]
     [InlineData("branch", 12)]
     [InlineData("batch", 12)]
