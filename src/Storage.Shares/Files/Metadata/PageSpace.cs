@@ -7,6 +7,9 @@ namespace Storage.Files;
 /// </summary>
 internal sealed class PageSpace
 {
+    // Forged runs must not fill the gateway's memory. Further free pages lie idle until a later mount.
+    private const int MostLoaded = 1 << 20;
+
     private readonly SortedSet<long> _free = [];
     private readonly List<BlockRun> _runs = [];
 
@@ -26,7 +29,13 @@ internal sealed class PageSpace
             }
 
             _runs.Add(run);
-            _free.UnionWith(PagesOf(run).Where(page => !used.Remove(page)));
+            foreach (long page in PagesOf(run))
+            {
+                if (!used.Remove(page) && _free.Count < MostLoaded)
+                {
+                    _free.Add(page);
+                }
+            }
         }
 
         if (used.Count > 0)
