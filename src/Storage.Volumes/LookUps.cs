@@ -22,7 +22,7 @@ public static class LookUps
 
     /// <summary>Null if there is none of that name.</summary>
     public static async Task<T?> OrNullAsync<T>(this ValueTask<T> lookUp)
-        where T : class
+        where T : class?
     {
         try
         {

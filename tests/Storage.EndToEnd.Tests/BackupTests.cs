@@ -51,7 +51,7 @@ public sealed class BackupTests(ClusterFixture cluster)
         string volume = await cluster.VolumeAsync("512MiB");
         string bucket = await BucketAsync("killed");
         string file = cluster.TempFile("random");
-        await Files.RandomAsync(file, 256 << 20, 4);
+        await TestFiles.RandomAsync(file, 256 << 20, 4);
         (await cluster.StorageAsync("volume", "rm", volume, "--now")).Expect();
         (await cluster.StorageAsync("volume", "import", file, volume)).Expect();
         var start = new ProcessStartInfo(
@@ -79,7 +79,7 @@ public sealed class BackupTests(ClusterFixture cluster)
         Assert.InRange(added, 1 << 20, (257 - before + 1L) << 20);
         (await StorageAsync("volume", "restore", volume, volume + "-back", "-b", bucket)).Expect();
         (await cluster.StorageAsync("volume", "export", volume + "-back", file + ".back")).Expect();
-        Assert.Equal(await Files.HashAsync(file), await Files.HashAsync(file + ".back"));
+        Assert.Equal(await TestFiles.HashAsync(file), await TestFiles.HashAsync(file + ".back"));
     }
 
     [FactWith("qemu-io")]

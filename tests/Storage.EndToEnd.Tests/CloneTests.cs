@@ -13,7 +13,7 @@ public sealed class CloneTests(ClusterFixture cluster)
     public async Task ClonesOfAnImageOutliveItAndTravelAsStreams()
     {
         string image = cluster.TempFile("golden.img");
-        await Files.ExtImageAsync(image, 64);
+        await TestFiles.ExtImageAsync(image, 64);
         string golden = await cluster.VolumeAsync("1MiB") + "-golden",
             clone = golden + "-clone",
             copy = golden + "-copy";
@@ -27,7 +27,7 @@ public sealed class CloneTests(ClusterFixture cluster)
 
         // Both change alike.
         string changed = cluster.TempFile("changed.img");
-        await Files.ExtImageAsync(changed, 48);
+        await TestFiles.ExtImageAsync(changed, 48);
         await RunAsync("volume", "snapshot", "create", $"{clone}@a");
         (await Tool.RunAsync("qemu-img", "convert", "-n", "-O", "raw", changed, $"{cluster.Nbd}/{clone}")).Expect();
         await RunAsync("volume", "snapshot", "create", $"{clone}@b");

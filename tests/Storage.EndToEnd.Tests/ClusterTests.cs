@@ -52,7 +52,7 @@ public sealed class ClusterTests(ClusterFixture cluster)
     public async Task ObjectsAreStoredAndFoundAgain()
     {
         string file = cluster.TempFile("object");
-        string hash = await Files.RandomAsync(file, 9_000_001, 2);
+        string hash = await TestFiles.RandomAsync(file, 9_000_001, 2);
         (await cluster.StorageAsync("object", "put", "some thing", file, "--pool", "volumes")).Expect();
         Assert.Contains(
             "some thing",
@@ -65,7 +65,7 @@ public sealed class ClusterTests(ClusterFixture cluster)
         }
 
         (await cluster.StorageAsync("object", "get", "some thing", file + ".back", "--pool", "volumes")).Expect();
-        Assert.Equal(hash, await Files.HashAsync(file + ".back"));
+        Assert.Equal(hash, await TestFiles.HashAsync(file + ".back"));
         (await cluster.StorageAsync("object", "rm", "some thing", "--pool", "volumes")).Expect();
         Tool.Result gone = await cluster.StorageAsync("object", "get", "some thing", "--pool", "volumes");
         gone.Expect(1);

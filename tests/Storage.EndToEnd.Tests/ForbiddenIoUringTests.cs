@@ -33,7 +33,7 @@ public sealed class ForbiddenIoUringTests(ClusterFixture cluster)
             StringComparison.Ordinal
         );
         string file = cluster.TempFile("epoll-object");
-        string hash = await Files.RandomAsync(file, 5_000_003, 8);
+        string hash = await TestFiles.RandomAsync(file, 5_000_003, 8);
         await own.OkAsync("object", "put", "kept", file, "--pool", "volumes");
         (
             await Tool.RunAsync(
@@ -43,6 +43,6 @@ public sealed class ForbiddenIoUringTests(ClusterFixture cluster)
         ).Expect();
         (await Tool.RunAsync(launcher, up, "--data", own.Data)).Expect();
         await own.OkAsync("object", "get", "kept", file + ".back", "--pool", "volumes");
-        Assert.Equal(hash, await Files.HashAsync(file + ".back"));
+        Assert.Equal(hash, await TestFiles.HashAsync(file + ".back"));
     }
 }

@@ -14,7 +14,7 @@ public sealed class GuestTests(ClusterFixture cluster)
     {
         await cluster.WholeAsync();
         string image = cluster.TempFile("guest.img");
-        await Files.EmptyExtImageAsync(image, 64);
+        await TestFiles.EmptyExtImageAsync(image, 64);
         string volume = await cluster.VolumeAsync("64MiB");
         (await Tool.RunAsync("qemu-img", "convert", "-n", "-O", "raw", image, $"{cluster.Nbd}/{volume}")).Expect();
         await using Guest guest = await Guest.StartAsync(cluster, volume);

@@ -15,7 +15,7 @@ public sealed class NbdTests(ClusterFixture cluster)
     public async Task QemuConvertsAnImageIntoDemoAndItComparesEqual()
     {
         string image = cluster.TempFile("qemu.img");
-        await Files.ExtImageAsync(image, 64);
+        await TestFiles.ExtImageAsync(image, 64);
         (await Tool.RunAsync("qemu-img", "convert", "-n", "-O", "raw", image, $"{cluster.Nbd}/demo")).Expect();
         Assert.Contains(
             "identical",
@@ -227,8 +227,8 @@ public sealed class NbdTests(ClusterFixture cluster)
         string volume = await cluster.VolumeAsync("64MiB");
         string image = cluster.TempFile($"{volume}.img");
         string later = cluster.TempFile($"{volume}.later.img");
-        await Files.ExtImageAsync(image, 64);
-        await Files.RandomAsync(later, 64 << 20, 2);
+        await TestFiles.ExtImageAsync(image, 64);
+        await TestFiles.RandomAsync(later, 64 << 20, 2);
         (await Tool.RunAsync("nbdcopy", image, $"{cluster.Nbd}/{volume}")).Expect();
         (await cluster.StorageAsync("volume", "snapshot", "create", $"{volume}@before")).Expect();
 
@@ -295,7 +295,7 @@ public sealed class NbdTests(ClusterFixture cluster)
         await cluster.WholeAsync();
         string volume = await cluster.VolumeAsync($"{ImageMegabytes}MiB");
         string image = cluster.TempFile($"{volume}.img");
-        await Files.ExtImageAsync(image, ImageMegabytes);
+        await TestFiles.ExtImageAsync(image, ImageMegabytes);
         (await Tool.RunAsync("nbdcopy", image, $"{cluster.Nbd}/{volume}")).Expect();
 
         // Slow enough to be in the middle of it when the daemon dies: few requests, one connection.
@@ -323,7 +323,7 @@ public sealed class NbdTests(ClusterFixture cluster)
     {
         string back = image + ".back";
         (await Tool.RunAsync("nbdcopy", $"{cluster.Nbd}/{volume}", back)).Expect();
-        Assert.Equal(await Files.HashAsync(image), await Files.HashAsync(back));
+        Assert.Equal(await TestFiles.HashAsync(image), await TestFiles.HashAsync(back));
         return back;
     }
 }

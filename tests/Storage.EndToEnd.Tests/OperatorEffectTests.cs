@@ -16,7 +16,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
     public async Task FlagsHoldBackWhatTheyName()
     {
         await cluster.WholeAsync();
-        await Files.RandomAsync(_file, 500_000, 21);
+        await TestFiles.RandomAsync(_file, 500_000, 21);
 
         // pause: client I/O waits, and goes on.
         await OkAsync("osd", "set", "pause");
@@ -81,7 +81,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         Task<Tool.Result> PutNewAsync() =>
             cluster.StorageAsync("object", "put", $"new {++tries}", _file, "--pool", "set");
         await cluster.WholeAsync();
-        string hash = await Files.RandomAsync(_file, 300_000, 22);
+        string hash = await TestFiles.RandomAsync(_file, 300_000, 22);
         await OkAsync("pool", "create", "set", "--size", "2", "--pg-num", "4", "--application", "object");
         await OkAsync("object", "put", "one", _file, "--pool", "set");
 
@@ -144,7 +144,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         await OkAsync("pool", "set", "renamed", "pg_autoscale_mode", "off");
         await cluster.WaitHealthyAsync();
         await OkAsync("object", "get", "one", _file + ".back", "--pool", "renamed");
-        Assert.Equal(hash, await Files.HashAsync(_file + ".back"));
+        Assert.Equal(hash, await TestFiles.HashAsync(_file + ".back"));
         await OkAsync("pool", "rm", "renamed", Sure);
         await OkAsync("osd", "crush", "rule", "rm", "set_rule");
         await cluster.WaitHealthyAsync();
@@ -228,7 +228,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
     public async Task AFlippedBitIsFoundByScrubAndRepaired()
     {
         await cluster.WholeAsync();
-        string hash = await Files.RandomAsync(_file, 4_000_000, 23);
+        string hash = await TestFiles.RandomAsync(_file, 4_000_000, 23);
         await OkAsync("pool", "create", "flipped", "--size", "3", "--pg-num", "1", "--application", "object");
         await OkAsync("object", "put", "whole", _file, "--pool", "flipped");
         await cluster.WaitHealthyAsync();
@@ -254,7 +254,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         await OkAsync("osd", "clear-errors", "1");
         await cluster.WaitHealthyAsync();
         await OkAsync("object", "get", "whole", _file + ".back", "--pool", "flipped");
-        Assert.Equal(hash, await Files.HashAsync(_file + ".back"));
+        Assert.Equal(hash, await TestFiles.HashAsync(_file + ".back"));
         await OkAsync("pool", "rm", "flipped", "--now", Sure);
     }
 

@@ -69,7 +69,7 @@ public sealed class OperatorTests(ClusterFixture cluster)
     {
         await cluster.WholeAsync();
         string file = cluster.TempFile("operator-object");
-        string hash = await Files.RandomAsync(file, 3_000_017, 11);
+        string hash = await TestFiles.RandomAsync(file, 3_000_017, 11);
         await OkAsync(
             "pool",
             "create",
@@ -135,13 +135,13 @@ public sealed class OperatorTests(ClusterFixture cluster)
         await OkAsync("pool", "set", "precious", "min_size", "2");
         await cluster.WaitHealthyAsync();
         await OkAsync("object", "get", "kept", file + ".back", "--pool", "precious");
-        Assert.Equal(hash, await Files.HashAsync(file + ".back"));
+        Assert.Equal(hash, await TestFiles.HashAsync(file + ".back"));
         await OkAsync("pool", "set", "precious", "size", "1", Sure);
         await OkAsync("pool", "rm", "precious", Sure);
         await RefusedAsync("no pool", "object", "get", "kept", file + ".gone", "--pool", "precious");
         await OkAsync("pool", "trash", "restore", "precious");
         await OkAsync("object", "get", "kept", file + ".restored", "--pool", "precious");
-        Assert.Equal(hash, await Files.HashAsync(file + ".restored"));
+        Assert.Equal(hash, await TestFiles.HashAsync(file + ".restored"));
         await OkAsync("pool", "rm", "precious", "--now", Sure);
         await RefusedAsync("no pool", "pool", "rm", "precious");
         Assert.Contains(

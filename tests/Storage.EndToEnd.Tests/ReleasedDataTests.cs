@@ -44,8 +44,8 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
             string found = parts[1] switch
             {
                 "volume" => await HashVolumeAsync(own, parts[2]),
-                "object" => await Files.HashAsync(Path.Combine(tree, parts[2])),
-                "plain" => await Files.HashAsync(plain),
+                "object" => await TestFiles.HashAsync(Path.Combine(tree, parts[2])),
+                "plain" => await TestFiles.HashAsync(plain),
                 _ => throw new InvalidDataException(line),
             };
             Assert.True(

@@ -31,7 +31,7 @@ public sealed class ReplaceDiskTests(ClusterFixture cluster)
         );
         await HealthAsync(own, "HEALTH_OK");
         string file = cluster.TempFile("replaced");
-        string old = await Files.RandomAsync(file, 100_000, 3);
+        string old = await TestFiles.RandomAsync(file, 100_000, 3);
         await own.OkAsync("object", "put", "kept", file, "--pool", "two");
         await own.OkAsync("object", "put", "changed", file, "--pool", "two");
         (string group, string keeps, string dies) = await PlaceAsync(own);
@@ -41,7 +41,7 @@ public sealed class ReplaceDiskTests(ClusterFixture cluster)
         await own.OkAsync("osd", "set", "norecover");
         await own.OkAsync("osd", "set", "noout");
         await StopAsync(own, keeps);
-        await Files.RandomAsync(file + ".new", 90_000, 4);
+        await TestFiles.RandomAsync(file + ".new", 90_000, 4);
         await own.OkAsync("object", "put", "changed", file + ".new", "--pool", "two");
         await own.OkAsync("daemon", "start", $"osd.{keeps}");
         await HealthAsync(own, "PG_DEGRADED: Degraded data redundancy: 1 object copies missing", "OSD_DOWN");
@@ -72,7 +72,7 @@ public sealed class ReplaceDiskTests(ClusterFixture cluster)
         foreach (string name in new[] { "kept", "changed" })
         {
             await own.OkAsync("object", "get", name, file + ".back", "--pool", "two");
-            Assert.Equal(old, await Files.HashAsync(file + ".back")); // the older version of what was changed
+            Assert.Equal(old, await TestFiles.HashAsync(file + ".back")); // the older version of what was changed
         }
 
         // A new disk under the same number.
@@ -104,7 +104,7 @@ public sealed class ReplaceDiskTests(ClusterFixture cluster)
         await HealthAsync(own, "HEALTH_OK");
         Assert.Equal(0, (await own.StorageAsync("osd", "ok-to-stop", dies)).Expect().ExitCode);
         await own.OkAsync("object", "get", "changed", file + ".back", "--pool", "two");
-        Assert.Equal(old, await Files.HashAsync(file + ".back"));
+        Assert.Equal(old, await TestFiles.HashAsync(file + ".back"));
     }
 
     private static async Task<(string Group, string Keeps, string Dies)> PlaceAsync(OwnCluster own)

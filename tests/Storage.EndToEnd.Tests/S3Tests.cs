@@ -14,17 +14,17 @@ public sealed class S3Tests(ClusterFixture cluster)
     {
         await cluster.WholeAsync();
         string file = cluster.TempFile("s3.in");
-        string hash = await Files.RandomAsync(file, 64 << 20, 4);
+        string hash = await TestFiles.RandomAsync(file, 64 << 20, 4);
         (await AwsAsync("s3", "mb", "s3://aws")).Expect();
         Task<Tool.Result> copy = AwsAsync("s3", "cp", "--no-progress", file, "s3://aws/big");
         await cluster.KillAsync("osd.1");
         (await copy).Expect();
         (await AwsAsync("s3", "cp", "--no-progress", "s3://aws/big", file + ".back")).Expect();
-        Assert.Equal(hash, await Files.HashAsync(file + ".back"));
+        Assert.Equal(hash, await TestFiles.HashAsync(file + ".back"));
         await cluster.StartAsync("osd.1");
         await cluster.WaitHealthyAsync();
         (await AwsAsync("s3", "cp", "--no-progress", "s3://aws/big", file + ".back")).Expect();
-        Assert.Equal(hash, await Files.HashAsync(file + ".back"));
+        Assert.Equal(hash, await TestFiles.HashAsync(file + ".back"));
     }
 
     [FactWith("rclone")]
@@ -35,7 +35,11 @@ public sealed class S3Tests(ClusterFixture cluster)
         Directory.CreateDirectory(Path.Combine(tree, "deep/er"));
         for (int i = 0; i < 40; i++)
         {
-            await Files.RandomAsync(Path.Combine(tree, i % 2 == 0 ? $"file {i}" : $"deep/er/{i}"), (i * 20_000) + 1, i);
+            await TestFiles.RandomAsync(
+                Path.Combine(tree, i % 2 == 0 ? $"file {i}" : $"deep/er/{i}"),
+                (i * 20_000) + 1,
+                i
+            );
         }
 
         Task<Tool.Result> sync = RcloneAsync("sync", tree, "s:rclone");
@@ -79,7 +83,7 @@ public sealed class S3Tests(ClusterFixture cluster)
                 ]
         )
         {
-            await Files.RandomAsync(Path.Combine(tree, name), bytes, bytes);
+            await TestFiles.RandomAsync(Path.Combine(tree, name), bytes, bytes);
         }
 
         (await DebianAwsAsync("s3", "mb", "s3://sync")).Expect();
@@ -107,7 +111,7 @@ public sealed class S3Tests(ClusterFixture cluster)
     {
         await cluster.WholeAsync();
         string file = cluster.TempFile("copy.in");
-        string hash = await Files.RandomAsync(file, 100 << 20, 5);
+        string hash = await TestFiles.RandomAsync(file, 100 << 20, 5);
         (await DebianAwsAsync("s3", "mb", "s3://copy-from")).Expect();
         (await DebianAwsAsync("s3", "mb", "s3://copy-to")).Expect();
         (
@@ -115,7 +119,7 @@ public sealed class S3Tests(ClusterFixture cluster)
         ).Expect();
         (await DebianAwsAsync("s3", "cp", "--no-progress", "s3://copy-from/a", "s3://copy-to/b")).Expect();
         (await DebianAwsAsync("s3", "cp", "--no-progress", "s3://copy-to/b", file)).Expect();
-        Assert.Equal(hash, await Files.HashAsync(file));
+        Assert.Equal(hash, await TestFiles.HashAsync(file));
         Assert.Contains(
             "blue",
             (await DebianAwsAsync("s3api", "head-object", "--bucket", "copy-to", "--key", "b")).Expect().Output,
@@ -186,7 +190,7 @@ public sealed class S3Tests(ClusterFixture cluster)
         Directory.CreateDirectory(Path.Combine(folder, "in"));
         for (int i = 0; i < 16; i++)
         {
-            await Files.RandomAsync(Path.Combine(folder, "in", $"file {i:d2}"), 1000 << i, i);
+            await TestFiles.RandomAsync(Path.Combine(folder, "in", $"file {i:d2}"), 1000 << i, i);
         }
 
         (await AwsAsync("s3", "mb", "s3://" + bucket)).Expect();

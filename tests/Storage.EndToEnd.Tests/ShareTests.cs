@@ -16,7 +16,7 @@ public sealed class ShareTests(ClusterFixture cluster)
     {
         await cluster.WholeAsync();
         string file = cluster.TempFile("shared");
-        await Files.RandomAsync(file, (9 << 20) + 123, 7);
+        await TestFiles.RandomAsync(file, (9 << 20) + 123, 7);
         string url = await UrlAsync("share", "create", "team", "--size", "256MiB", "--allow", "127.0.0.0/8");
         (await Tool.RunAsync("nfs-cp", file, Below(url, "first"))).Expect();
         (await cluster.StorageAsync("volume", "snapshot", "create", "team@one")).Expect();
@@ -66,7 +66,7 @@ public sealed class ShareTests(ClusterFixture cluster)
 
         (await cluster.StorageAsync("share", "allow", "closed", "127.0.0.1")).Expect();
         await cluster.WaitAsync("the new rule", async () =>
-            pong.SequenceEqual((await TryExchangeAsync(port, whole, pong.Length))!)
+            await TryExchangeAsync(port, whole, pong.Length) is { } reply && reply.SequenceEqual(pong)
         );
         byte[] fragments = [.. Words(12), .. ping[..12], .. Words(0x8000_001C), .. ping[12..]];
         Assert.Equal(pong, await TryExchangeAsync(port, fragments, pong.Length));

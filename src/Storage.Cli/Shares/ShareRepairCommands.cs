@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Google.Protobuf;
+using Google.Protobuf.Collections;
 using Storage.Cli.Commands;
 using Storage.Cli.Volumes;
 using Storage.Contracts;
@@ -167,7 +168,7 @@ internal static class ShareRepairCommands
             ShareMessages.Tell(result.Share),
         ];
 
-    private static IEnumerable<string> List(string label, IReadOnlyList<string> first, long count) =>
+    private static IEnumerable<string> List(string label, RepeatedField<string> first, long count) =>
         first
             .Concat(count > first.Count ? [$"{Amount.Count(count - first.Count)} more"] : [])
             .Select(text => $"{label}: {text}");

@@ -9,7 +9,7 @@ namespace Storage.Gateway;
 /// <summary>A share's volume, as a gateway has it open that has clients for the share. The gateway waits for the
 /// volume's lock from the start, and keeps it until it closes the volume or is fenced. Used on the volume's
 /// loop.</summary>
-public sealed class ShareVolume : ILeaseUser
+public sealed class ShareVolume : ILeaseUser, IAsyncDisposable
 {
     private readonly GatewayCore _core;
     private readonly LockLease _lease;
@@ -131,7 +131,7 @@ public sealed class ShareVolume : ILeaseUser
             : null;
 
     /// <summary>Gives the lock up, after the writes under way have ended.</summary>
-    public Task CloseAsync()
+    public async ValueTask DisposeAsync()
     {
         if (IsLost)
         {
@@ -139,7 +139,8 @@ public sealed class ShareVolume : ILeaseUser
         }
 
         Session.HangUp();
-        return Session.CloseAsync();
+        await Session.CloseAsync();
+        _lease.Dispose();
     }
 
     void ILeaseUser.OnLeaseChanged(bool mayGoOn) => Changed?.Invoke();

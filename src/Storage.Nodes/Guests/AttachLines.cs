@@ -107,6 +107,8 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
             : volume.State != "ready" ? $"is in the state '{volume.State}', in which guests cannot use it"
             : volume is { MirrorCopy: true, HasSnapshot: false }
                 ? "is a mirror's copy: name one of its snapshots, or promote it first"
+            : volume is { IsShare: true, HasSnapshot: false }
+                ? $"is a share, and no disk: 'storage share info {volume.FullName}' says how to mount it"
             : null;
         if (problem is not null)
         {

@@ -59,7 +59,7 @@ public sealed class ShareListing(ServiceContext context)
 
     private static string KeyOf(Share share) => $"{share.Pool}/{VolumeName.Parse(share.FullName).Name}";
 
-    private static async Task<List<Share>> ReadAsync(
+    private static async Task<List<Share>?> ReadAsync(
         VolumeStore store,
         string pool,
         List<string> prefixes,

@@ -31,6 +31,7 @@ public static class ShareMessages
         $"share {share.FullName} has {Amount.Bytes(share.Size)}"
         + (share.Rules.Count > 0 ? $", and admits {AdmittedTo(share)}" : "")
         + (share.Notice.Length > 0 ? $"\n{share.Notice}" : "")
+        + (share.Encrypted ? "\nit is encrypted, so its clients wait until the gateways have its passphrase" : "")
         + (share.Mount.Length > 0 ? $"\nmount it on an empty folder with:\n  {share.Mount}" : "");
 
     /// <summary>A share's record; null if it has none of its own.</summary>

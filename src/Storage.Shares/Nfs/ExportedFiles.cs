@@ -133,7 +133,7 @@ internal sealed class ExportedFiles(ShareFileSystem live, INfsHost host, MountOp
                 cookie = one.Cookie;
             }
 
-            if (!some.IsOk || some.Value.Count < Directories.EntriesAtOnce)
+            if (!some.IsOk || some.Value!.Count < Directories.EntriesAtOnce)
             {
                 return new(some.Error, true);
             }

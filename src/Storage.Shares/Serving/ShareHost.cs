@@ -162,7 +162,7 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
             {
                 _isOpen = false;
                 SetRoute(null, null);
-                await volume.CloseAsync();
+                await volume.DisposeAsync();
             }
         }
         catch (ShareDamagedException e)

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using Storage.Cluster;
 using Storage.Gateway;
@@ -29,6 +30,7 @@ public sealed record ShareServerOptions(
 /// each share is a server of its own, with its own port, and every gateway listens there. Which gateway owns a share
 /// therefore never depends on which one has an address. Used on the gateway's first loop.
 /// </summary>
+[SuppressMessage("Design", "CA1001", Justification = "CloseAsync disposes of the loops, and needs a time limit.")]
 public sealed class ShareServer : IRelayedShares
 {
     private readonly ShareLoop _first;
@@ -59,11 +61,7 @@ public sealed class ShareServer : IRelayedShares
     /// <returns>What is wrong with shares, as <see cref="ShareProblems.Summarize"/> says it.</returns>
     public (string Damaged, string Unserved) Follow(ClusterMap map, bool hasNeighbour)
     {
-        if (
-            !ReferenceEquals(map.Configuration, _followed?.Configuration)
-            || !ReferenceEquals(map.Security, _followed.Security)
-            || !ReferenceEquals(map.Pools, _followed.Pools)
-        )
+        if (!ReferenceEquals(map, _followed))
         {
             _followed = map;
             HashSet<(Guid Share, int Port)> wanted =

@@ -59,10 +59,10 @@ internal sealed class ShareNode(SimulatedCluster cluster, int number, ShareModel
             ClientOptionsFor(instance),
             Cluster.NextRandom()
         );
-        GatewayCore core = TargetNode.NewCore(this, async (address, _, _) =>
+        GatewayCore core = TargetNode.NewCore(this, async (address, _, cancellation) =>
         {
             ShareNode called = model.Gateways.First(gateway => gateway.Name == address);
-            await Task.Delay(TimeSpan.FromMilliseconds(called.IsPaused ? 500 : 2), loop.TimeProvider);
+            await Task.Delay(TimeSpan.FromMilliseconds(called.IsPaused ? 500 : 2), loop.TimeProvider, cancellation);
             return called._context is not null;
         });
 

@@ -45,8 +45,8 @@ public static class EncryptedCopy
             header.DataOffset + Up(source.Size),
             header.DataOffset,
             FillAsync,
-            cancellation,
-            source.Info.IsShare
+            source.Info.IsShare,
+            cancellation
         );
 
         async Task FillAsync(Func<long, ReadOnlyMemory<byte>, Task> take)

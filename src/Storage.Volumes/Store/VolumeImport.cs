@@ -117,8 +117,8 @@ public sealed class VolumeImport(VolumeStore store)
     /// <param name="dataOffset">Where the data begins, if it is encrypted; else 0.</param>
     /// <param name="fill">Brings the pieces, in any order, each with its place; what it leaves out is zeroes. Called on
     /// the loop.</param>
-    /// <param name="cancellation">Gives up; the volume then cannot be opened until this was repeated.</param>
     /// <param name="isShare">The pieces are those of a share.</param>
+    /// <param name="cancellation">Gives up; the volume then cannot be opened until this was repeated.</param>
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">The name is taken.</exception>
     internal async ValueTask<VolumeInfo> MakeOfPiecesAsync(
@@ -126,8 +126,8 @@ public sealed class VolumeImport(VolumeStore store)
         long size,
         long dataOffset,
         Func<Func<long, ReadOnlyMemory<byte>, Task>, Task> fill,
-        CancellationToken cancellation = default,
-        bool isShare = false
+        bool isShare = false,
+        CancellationToken cancellation = default
     ) =>
         await FillEmptyAsync(
             name,

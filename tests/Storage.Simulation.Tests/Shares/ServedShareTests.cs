@@ -210,7 +210,7 @@ public sealed class ServedShareTests
         {
             Nfs4Mount mount = world.Mount("client");
             await WriteAllAsync(mount, "f", Pattern(10));
-            (byte[] Call, Task<byte[]?> Reply) twin = default;
+            (byte[] Call, Task<byte[]?> Reply) twin = ([], Task.FromResult<byte[]?>(null));
             world.Sent = call => twin = (call, world.Gateway.TryCallAsync(call, Trusted));
 
             await mount.RenameAsync(null, "f", "g");

@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 namespace Storage.EndToEnd.Tests.Kit;
 
 /// <summary>Test data.</summary>
-public static class Files
+public static class TestFiles
 {
     /// <summary>A file of random bytes.</summary>
     /// <returns>Its SHA-256 in hexadecimal.</returns>
