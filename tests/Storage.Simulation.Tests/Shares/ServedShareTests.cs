@@ -45,6 +45,22 @@ public sealed class ServedShareTests
     }
 
     [Fact]
+    public void ANewClientsParallelCreationsShareTheirWrites()
+    {
+        var world = new ShareWorld();
+        world.Run(async () =>
+        {
+            Nfs4Mount mount = world.Mount("client");
+            await mount.MakeDirectoryAsync(null, "first");
+            int before = world.Gateway.Operations;
+
+            await Task.WhenAll(Enumerable.Range(0, 48).Select(i => mount.OpenAsync(null, $"{i}")));
+
+            Assert.InRange(world.Gateway.Operations - before, 2, 12);
+        });
+    }
+
+    [Fact]
     public void AfterARollbackOldHandlesLeadToNoFileAndOldClientsAreForgotten()
     {
         var world = new ShareWorld();

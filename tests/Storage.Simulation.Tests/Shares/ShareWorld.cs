@@ -170,7 +170,14 @@ internal sealed class TestGateway : IShareClient
     {
         _world = world;
         _reachable.SetResult();
-        VolumeStore store = world.Volumes.NewStore(before: (_, _) => _reachable.Task, times: new VolumeLockTimes());
+        VolumeStore store = world.Volumes.NewStore(
+            before: (_, _) =>
+            {
+                Operations++;
+                return _reachable.Task;
+            },
+            times: new VolumeLockTimes()
+        );
         Core = new GatewayCore(store, new($"gateway {number}") { Keys = new TinyContainer(), Cpu = CpuWorker.Inline });
         Problems = new ShareProblems(store.Time, Warnings.Add);
         _context = new ShareContext(Core, new PageCache(), Problems, () => world.NextLease);
@@ -186,6 +193,9 @@ internal sealed class TestGateway : IShareClient
     public string? RelayedTo { get; private set; }
 
     public bool IsOpen => _host is not null;
+
+    /// <summary>The operations that it has sent to OSDs.</summary>
+    public int Operations { get; private set; }
 
     public bool IsCutOff
     {

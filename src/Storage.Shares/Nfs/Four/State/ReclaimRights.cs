@@ -20,13 +20,18 @@ internal sealed class ReclaimRights(ClientRecords records, List<ClientRecord> st
     /// <summary>Makes sure that a client's record has some marks, and describes the client as it is now.</summary>
     public ValueTask<FileError> GrantAsync(Nfs4Client client, ClientMarks marks)
     {
-        ReclaimRight known = _durable.GetValueOrDefault(client.Name);
-        var wanted = new ReclaimRight(known.Marks | marks, client.Verifier, client.HostHash, lease);
-        return _last.IsCompleted && known == wanted ? new(FileError.None) : new(ChangeAsync(client.Name, wanted));
+        var wanted = new ReclaimRight(marks, client.Verifier, client.HostHash, lease);
+        return _last.IsCompleted && Has(client.Name, wanted)
+            ? new(FileError.None)
+            : new(ChangeAsync(client.Name, wanted));
     }
 
     /// <summary>Makes sure that a client has no record.</summary>
     public Task<FileError> RevokeAsync(string name) => ChangeAsync(name, default);
+
+    private bool Has(string name, ReclaimRight wanted) =>
+        _durable.TryGetValue(name, out ReclaimRight known)
+        && known == wanted with { Marks = known.Marks | wanted.Marks };
 
     // One at a time, so that a client which comes back is recorded after its old record was removed.
     private Task<FileError> ChangeAsync(string name, ReclaimRight right)
@@ -38,6 +43,11 @@ internal sealed class ReclaimRights(ClientRecords records, List<ClientRecord> st
         async Task<FileError> RunAsync(Task before)
         {
             await Task.WhenAny(before);
+            if (right.Marks != ClientMarks.None && Has(name, right))
+            {
+                return FileError.None; // otherwise the opens of a busy client would queue here for ever
+            }
+
             FileError error = await records.MarkAsync(Convert.FromHexString(name), right.Marks, right.ToNote());
             if (error == FileError.None && right.Marks == ClientMarks.None)
             {
