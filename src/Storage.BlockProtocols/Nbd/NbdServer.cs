@@ -91,7 +91,8 @@ public sealed class NbdServer : IDisposable
     /// <summary>Told of each client that is not let in: whom it claims to be, where it is, and why.</summary>
     public event Action<string, EndPoint?, string>? LoginRefused;
 
-    /// <summary>Takes the connections that relay a client of a share; null while the gateway serves no shares.</summary>
+    /// <summary>Takes the connections that relay a client of a share; null while the gateway serves no
+    /// shares.</summary>
     public IRelayedShares? Shares
     {
         get => _first is null ? field : _first.Shares;

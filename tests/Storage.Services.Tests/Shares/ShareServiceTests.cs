@@ -27,7 +27,9 @@ public sealed class ShareServiceTests
         {
             Announce(new GatewayRecord("nbd.a:1", "a", "10.0.0.1:1", "") { State = Cluster.GatewayState.Down });
             Assert.Contains("no block gateway", (await CreateAsync("fast/early", "10.0.0.0/24")).Notice);
-            Announce(new GatewayRecord("nbd.b:1", "b", "0.0.0.0:1", "") { Portals = new("10.0.0.2:3260") });
+            Announce(
+                new GatewayRecord("nbd.b:1", "b", "0.0.0.0:1", "") { Portals = new("10.0.0.2:3260"), PortalId = 1 }
+            );
             Share share = await CreateAsync(Team);
             Assert.Equal("sudo mount -t nfs -o vers=4.2,hard,port=20491 10.0.0.2:/ /mnt/team", share.Mount);
             Assert.Equal("nfs://10.0.0.2/team?version=3&nfsport=20491&mountport=20491", share.Url);

@@ -24,7 +24,7 @@ public sealed class ShareMounterTests : INfsKernel, IRelays, IDisposable
     public ShareMounterTests() =>
         _machine.InCluster(async world =>
         {
-            var gateway = new GatewayRecord("nbd.a:1", "a", "10.0.0.1:1", "");
+            var gateway = new GatewayRecord("nbd.a:1", "a", "10.0.0.1:1", "") { Portals = new(), PortalId = 1 };
             world.Cluster.Monitor.ChangeNow(change =>
                 change.Configuration[GatewayRecord.KeyOf(gateway.Name)] = gateway.Encode()
             );
