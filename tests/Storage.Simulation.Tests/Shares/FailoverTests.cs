@@ -47,7 +47,9 @@ public sealed class FailoverTests
             Assert.Equal("gateway 1", second.RelayedTo);
 
             await _world.Gateway.StopAsync();
-            await served.WaitAsync(TimeSpan.FromSeconds(1), _world.Time);
+            long stopped = _world.Time.GetTimestamp();
+            await served;
+            Assert.InRange(_world.Time.GetElapsedTime(stopped).TotalSeconds, 0, 1);
         });
 
     [Fact]

@@ -170,8 +170,10 @@ internal sealed class Nfs4Service
 
         if (status is NfsStatus.Ok or NfsStatus.Denied && compound.Session is { Limits: var limits })
         {
+            // The next operation's refusal has to fit too.
+            int needed = reply.Length + (index + 1 < compound.Operations ? 3 * sizeof(uint) : 0);
             status =
-                reply.Length > Math.Min(limits.ReplyBytes, compound.Call.ReplyBudget) ? NfsStatus.ReplyTooBig
+                needed > Math.Min(limits.ReplyBytes, compound.Call.ReplyBudget) ? NfsStatus.ReplyTooBig
                 : compound.IsCached && reply.Length > limits.CachedBytes ? NfsStatus.ReplyTooBigToCache
                 : status;
         }
