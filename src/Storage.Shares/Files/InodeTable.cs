@@ -5,6 +5,9 @@ namespace Storage.Files;
 /// <summary>Reads and writes the records of files within transactions, and knows which files are open.</summary>
 internal sealed class InodeTable
 {
+    // Inline data up to this length follows its file's record, and so is read with it.
+    private const int LongestBeside = 256;
+
     private readonly Dictionary<ulong, int> _holds = [];
     private readonly HashSet<ulong> _heldOrphans = [];
 
@@ -35,26 +38,23 @@ internal sealed class InodeTable
 
     /// <summary>A file's inline data; empty if it has none.</summary>
     public static ReadOnlySpan<byte> InlineOf(TreeTransaction transaction, in Inode file) =>
-        file.HasInlineData && transaction.TryGet(TreeKeys.Of(file.Number, KeyKind.Inline), out ReadOnlySpan<byte> data)
-            ? data
-            : default;
+        file.HasInlineData && transaction.TryGet(InlineKeyOf(file), out ReadOnlySpan<byte> data) ? data : default;
 
     /// <summary>Replaces a file's inline data. The caller stores the record.</summary>
     public static Inode WithInline(TreeTransaction transaction, Inode file, byte[] data)
     {
-        if (data.Length > 0)
+        if (file.HasInlineData)
         {
-            transaction.Put(TreeKeys.Of(file.Number, KeyKind.Inline), data);
-        }
-        else if (file.HasInlineData)
-        {
-            transaction.Delete(TreeKeys.Of(file.Number, KeyKind.Inline));
+            transaction.Delete(InlineKeyOf(file));
         }
 
-        return file with
+        file = file with { HasInlineData = data.Length > 0, IsInlineApart = data.Length > LongestBeside };
+        if (file.HasInlineData)
         {
-            HasInlineData = data.Length > 0,
-        };
+            transaction.Put(InlineKeyOf(file), data);
+        }
+
+        return file;
     }
 
     /// <summary>Removes the record of a file that has no extents and no extended attributes.</summary>
@@ -139,4 +139,9 @@ internal sealed class InodeTable
         HoldsAll = false;
         Orphaned?.Invoke();
     }
+
+    private static byte[] InlineKeyOf(in Inode file) =>
+        file.IsInlineApart
+            ? TreeKeys.Of(TreeKeys.Apart, KeyKind.Inline, file.Number)
+            : TreeKeys.Of(file.Number, KeyKind.Inline);
 }

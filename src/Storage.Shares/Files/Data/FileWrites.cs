@@ -5,14 +5,10 @@ namespace Storage.Files;
 /// <summary>
 /// Writes the data of files. A write takes three steps: a transaction takes blocks for its holes, the data is written,
 /// and a second transaction enters the blocks in the file. So new data is durable before the record that maps it.
-/// Overwrites go in place.
+/// Overwrites go in place. A first block that is written by itself goes into the tree, which takes only one step.
 /// </summary>
 public sealed class FileWrites
 {
-    /// <summary>A file's first block lies in the tree for as long as nothing is written to it beyond this
-    /// byte.</summary>
-    internal const int LongestInline = 2048;
-
     private const int BlockBytes = FileLimits.BlockBytes;
 
     private readonly FileSystemParts _parts;
@@ -124,7 +120,7 @@ public sealed class FileWrites
         if (
             block == 0
             && _parts.Extents.Find(transaction, file.Number, 0) is not { Block: 0 }
-            && (write.End <= LongestInline || !write.FillsHoles)
+            && (write.End <= BlockBytes || !write.FillsHoles)
         )
         {
             return WriteInline(transaction, file, write);

@@ -109,6 +109,9 @@ public readonly record struct Inode(ulong Number, FileType Type)
     /// <summary>Its first block lies in the tree.</summary>
     internal bool HasInlineData { get; init; }
 
+    /// <summary>That block does not follow this record, but belongs to <see cref="TreeKeys.Apart"/>.</summary>
+    internal bool IsInlineApart { get; init; }
+
     /// <summary>It was made shorter, and may still have extents beyond its end. It must not grow until they are gone.
     /// </summary>
     internal bool IsBeingCut { get; init; }
@@ -141,7 +144,7 @@ public readonly record struct Inode(ulong Number, FileType Type)
     {
         var bytes = new byte[Bytes];
         Span<byte> to = bytes;
-        (to[0], to[1]) = ((byte)Type, (byte)((IsBeingCut ? 1 : 0) | (HasInlineData ? 2 : 0)));
+        (to[0], to[1]) = ((byte)Type, (byte)((IsBeingCut ? 1 : 0) | (HasInlineData ? 2 : 0) | (IsInlineApart ? 4 : 0)));
         BinaryPrimitives.WriteUInt16LittleEndian(to[2..], (ushort)Mode);
         BinaryPrimitives.WriteUInt32LittleEndian(to[4..], Links);
         BinaryPrimitives.WriteUInt32LittleEndian(to[8..], User);
@@ -162,7 +165,7 @@ public readonly record struct Inode(ulong Number, FileType Type)
     /// <exception cref="ShareDamagedException">No file system writes such a record.</exception>
     internal static Inode Decode(ulong number, ReadOnlySpan<byte> from)
     {
-        if (from.Length != Bytes || from[0] is < (byte)FileType.Regular or > (byte)FileType.Fifo || from[1] > 3)
+        if (from.Length != Bytes || from[0] is < (byte)FileType.Regular or > (byte)FileType.Fifo || from[1] > 7)
         {
             throw Malformed(number);
         }
@@ -173,6 +176,7 @@ public readonly record struct Inode(ulong Number, FileType Type)
         {
             IsBeingCut = (from[1] & 1) != 0,
             HasInlineData = (from[1] & 2) != 0,
+            IsInlineApart = (from[1] & 6) == 6,
             Mode = BinaryPrimitives.ReadUInt16LittleEndian(from[2..]),
             Links = BinaryPrimitives.ReadUInt32LittleEndian(from[4..]),
             User = BinaryPrimitives.ReadUInt32LittleEndian(from[8..]),

@@ -36,7 +36,8 @@ internal enum KeyKind : byte
     /// <summary>No suffix: the <see cref="Files.Inode"/>.</summary>
     Inode = 16,
 
-    /// <summary>No suffix: the beginning of a file whose first block has no extent, or a link's target.</summary>
+    /// <summary>No suffix: the beginning of a file whose first block has no extent, or a link's target. Of the owner
+    /// <see cref="TreeKeys.Apart"/>, the suffix is the file's number.</summary>
     Inline = 17,
 
     /// <summary>An extended attribute's name, a zero, and the number of a part, u8: that part of the value.</summary>
@@ -60,6 +61,10 @@ internal static class TreeKeys
 {
     /// <summary>The owner of what belongs to the whole share.</summary>
     public const ulong Share = 0;
+
+    /// <summary>The owner of long inline data, which listings would have to read if it lay between the files' records.
+    /// </summary>
+    public const ulong Apart = ulong.MaxValue;
 
     /// <summary>The bytes of owner and kind.</summary>
     public const int PrefixBytes = 9;
@@ -115,7 +120,7 @@ internal static class TreeKeys
 
     public static ShareDamagedException Malformed(ReadOnlySpan<byte> key) =>
         new(
-            OwnerOf(key) == Share
+            OwnerOf(key) is Share or Apart
                 ? $"an entry of the kind {KindOf(key)} is malformed"
                 : $"an entry of the kind {KindOf(key)} of file {OwnerOf(key)} is malformed"
         );

@@ -18,6 +18,9 @@ internal sealed class Superblocks
     /// if the newer one were lost, the older one would lead to a log that seems empty.</summary>
     public bool AreAlike { get; private set; }
 
+    /// <summary>One copy could not be read at the mount, although both had been written.</summary>
+    public bool LacksCopy { get; private init; }
+
     /// <summary>Reads the newer copy. A volume that was never written holds an empty file system.</summary>
     /// <exception cref="ShareDamagedException">The volume holds something else, or both copies are damaged.</exception>
     public static async ValueTask<Superblocks> ReadAsync(ShareDisk disk, Random random)
@@ -42,6 +45,9 @@ internal sealed class Superblocks
             );
         return newest.Layout.FirstZone < disk.Size / newest.Layout.ZoneBytes
             ? new Superblocks(disk, newest, Array.TrueForAll(copies, copy => copy == newest))
+            {
+                LacksCopy = newest.Generation > 0 && Array.Exists(copies, copy => copy is null),
+            }
             : throw new ShareDamagedException("its volume ends within the log");
     }
 

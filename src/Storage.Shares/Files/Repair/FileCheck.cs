@@ -14,12 +14,16 @@ internal sealed class FileCheck(ProblemList problems)
     private readonly Dictionary<ulong, ulong> _namedBeforeRecord = [];
     private Inode _file;
     private Seen _seen;
+    private long _unclaimedApart;
 
     public long Files { get; private set; }
 
     public long Directories { get; private set; }
 
     public ShareTotals? Totals { get; private set; }
+
+    /// <summary>The file whose entries it gets at present.</summary>
+    public Inode File => _file;
 
     /// <exception cref="ShareDamagedException">The entry is malformed.</exception>
     public void Add(TreeEntry entry)
@@ -35,13 +39,16 @@ internal sealed class FileCheck(ProblemList problems)
                 break;
             case (true, KeyKind.Client) when entry.Value is [not 0, ..]:
                 break;
+            case (false, KeyKind.Inline) when owner == TreeKeys.Apart:
+                _unclaimedApart++;
+                break;
             case (false, KeyKind.Inode) when entry.Key.Length == TreeKeys.PrefixBytes:
                 Begin(Inode.Decode(owner, entry.Value));
                 break;
             case (false, _) when owner != _file.Number:
                 problems.Add($"file {owner} has an entry of the kind {TreeKeys.KindOf(entry.Key)}, but no record");
                 break;
-            case (false, KeyKind.Inline) when !entry.Value.IsEmpty:
+            case (false, KeyKind.Inline) when !entry.Value.IsEmpty && !_file.IsInlineApart:
                 _seen.InlineBytes = entry.Value.Length;
                 break;
             case (false, KeyKind.Attribute) when !ExtendedAttributes.NameOf(entry.Key).IsEmpty:
@@ -54,6 +61,10 @@ internal sealed class FileCheck(ProblemList problems)
                 throw TreeKeys.Malformed(entry.Key);
         }
     }
+
+    /// <summary>Takes the length of the present file's inline data, which lies apart; 0 if it is missing.</summary>
+    public void AddApart(int bytes) =>
+        (_seen.InlineBytes, _unclaimedApart) = (bytes, _unclaimedApart - Math.Sign(bytes));
 
     public void Add(ulong owner, FileExtent extent)
     {
@@ -75,6 +86,9 @@ internal sealed class FileCheck(ProblemList problems)
     {
         EndFile();
         problems.Expect(Totals?.Files == Files, () => $"it counts {Totals?.Files ?? 0} files, and has {Files}");
+        problems.Expect(_unclaimedApart == 0, () =>
+            $"it has the data of {_unclaimedApart} files without their records"
+        );
         problems.Expect(_directories.ContainsKey(Inode.RootNumber), () => "it has no root directory");
         foreach ((ulong file, long missing) in _missingNames.OrderBy(pair => pair.Key))
         {

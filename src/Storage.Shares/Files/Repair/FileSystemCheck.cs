@@ -94,6 +94,12 @@ public static class FileSystemCheck
                 {
                     files.Add(new TreeEntry(key, value));
                     progress?.Invoke(files.Files);
+                    if (TreeKeys.KindOf(key) == KeyKind.Inode && files.File is { IsInlineApart: true } file)
+                    {
+                        files.AddApart(
+                            (await store.RunAsync<int>(tree => InodeTable.InlineOf(tree, file).Length)).Value
+                        );
+                    }
                 }
             }
             catch (ShareDamagedException e)
@@ -103,6 +109,9 @@ public static class FileSystemCheck
         }
 
         files.Finish();
+        problems.Expect(!store.Superblocks.LacksCopy, () =>
+            "one of its two superblocks is lost or damaged; the next change of a file writes it again"
+        );
         long used = blocks.Finish(files.Totals);
         try
         {

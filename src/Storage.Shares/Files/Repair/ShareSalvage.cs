@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
 using Storage.Reactor;
@@ -26,6 +27,7 @@ public sealed class ShareSalvage
     private readonly Dictionary<ulong, ulong> _copies = []; // the new numbers by the old ones
     private readonly Stack<(Inode Old, ulong Copy, string Path)> _directories = [];
     private readonly Queue<Task> _filling = [];
+    private ulong _lostAndFound;
     private long _bytes;
 
     private ShareSalvage(
@@ -112,7 +114,6 @@ public sealed class ShareSalvage
         await CopyDirectoriesAsync();
 
         // Directories come first, so that their files keep their names.
-        ulong lostAndFound = 0;
         foreach (bool wantsDirectories in (bool[])[true, false])
         {
             await foreach ((byte[] key, _) in _from.Parts.Store.ScanAsync([]))
@@ -129,16 +130,56 @@ public sealed class ShareSalvage
                     && (await FindAsync(number, $"file {number}") ?? InPlaceOfDirectory(number)) is { Links: > 0 } file
                 )
                 {
-                    lostAndFound = lostAndFound == 0 ? await MakeLostAndFoundAsync() : lostAndFound;
-                    string name = string.Create(CultureInfo.InvariantCulture, $"#{number}");
-                    _losses.Add($"the name of /lost+found/{name}");
-                    await CopyAsync(file, lostAndFound, Encoding.ASCII.GetBytes(name), "/lost+found/" + name);
+                    string name = await NameFoundAsync(number);
+                    await CopyAsync(file, _lostAndFound, Encoding.ASCII.GetBytes(name), "/lost+found/" + name);
                     await CopyDirectoriesAsync();
                 }
             }
         }
 
         await Task.WhenAll(_filling);
+        await CopyUnclaimedDataAsync();
+    }
+
+    // A page that held many records is lost, and the first blocks of their files lie elsewhere.
+    private async Task CopyUnclaimedDataAsync()
+    {
+        MetadataStore store = _from.Parts.Store;
+        await foreach ((byte[] key, byte[]? data) in store.ScanAsync(TreeKeys.Of(TreeKeys.Apart, KeyKind.Inline)))
+        {
+            if (
+                BinaryPrimitives.TryReadUInt64BigEndian(TreeKeys.SuffixOf(key), out ulong number)
+                && !_copies.ContainsKey(number)
+                && (await store.RunAsync<Inode?>(tree => InodeTable.FindStored(tree, number))).Value is null
+            )
+            {
+                byte[] name = Encoding.ASCII.GetBytes(await NameFoundAsync(number));
+                var wanted = new NewFile(FileType.Regular, NewAttributes.None);
+                ulong copy = Expect(
+                    await _to.Names.CreateAsync(FileCaller.Root, _lostAndFound, name, wanted)
+                ).File.Number;
+                _copies.Add(number, copy);
+                BufferSegment block = ShareDisk.Rent(FileLimits.BlockBytes) with { Length = data!.Length };
+                try
+                {
+                    data.CopyTo(block.Span);
+                    Expect(await _to.Writes.WriteAsync(new(FileCaller.Root, copy), 0, block));
+                    _bytes += data.Length;
+                }
+                finally
+                {
+                    block.Buffer!.Release();
+                }
+            }
+        }
+    }
+
+    private async Task<string> NameFoundAsync(ulong number)
+    {
+        _lostAndFound = _lostAndFound == 0 ? await MakeLostAndFoundAsync() : _lostAndFound;
+        string name = string.Create(CultureInfo.InvariantCulture, $"#{number}");
+        _losses.Add($"the name of /lost+found/{name}");
+        return name;
     }
 
     // The old share may have one, and anybody may have made it. Files whose directories are lost must not be shown

@@ -68,6 +68,7 @@ internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>
                     }
 
                     cache.Return(page);
+                    await (skip is null || branch is null ? Task.CompletedTask : CompareCopiesAsync(pointer, level));
                 }
             }
 
@@ -159,6 +160,17 @@ internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>
         }
 
         return null;
+    }
+
+    private async Task CompareCopiesAsync(PagePointer branch, int level)
+    {
+        foreach (long block in (long[])[branch.Block, branch.Copy])
+        {
+            if (await TryReadAsync(branch with { Block = block, Copy = 0 }, level) is null)
+            {
+                skip!($"the page at block {block} is lost or damaged, but its copy is sound");
+            }
+        }
     }
 
     // An empty leaf that stays in memory, so that the damage is told once.

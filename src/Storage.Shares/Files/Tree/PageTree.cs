@@ -170,25 +170,21 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
             return;
         }
 
-        // File numbers and cookies only count up. A split at the new key leaves full pages behind them.
-        const int Half = TreePage.Bytes / 2;
-        bool goesRight = node.Page.StartOf(index) >= Half;
+        // File numbers and cookies only count up. A split behind the new key lets their successors fill the left page.
+        bool goesRight = node.Page.StartOf(index) + TreePage.BytesFor(key.Length, value.Length) > TreePage.Bytes;
         int split = index;
-        while (!goesRight && node.Page.StartOf(split + 1) <= Half)
+        while (node.Page.StartOf(split + 1) <= TreePage.Bytes / 2)
         {
             split++;
         }
 
-        // A key just below the new one would go left again. If it did not fit there, falling keys would get a page
-        // each. So the left page gives up its last entry then, and such keys go right.
-        if (goesRight && node.Page.StartOf(index) + TreePage.BytesFor(key.Length, value.Length) > TreePage.Bytes)
-        {
-            split--;
-        }
-
+        // Keys just below one that went right must follow it, or falling keys would get a page each. So a leaf ends
+        // directly behind its last key, and a branch gives up its last entry.
+        bool endsEarly = goesRight && node.IsLeaf && node.Page.KeyAt(index - 1).Length < TreePage.LongestKey;
+        split -= goesRight && !endsEarly ? 1 : 0;
         TreeNode right = SplitOff(node, split);
         Insert(goesRight ? right : node, goesRight ? index - split : index, key, value, child);
-        byte[] separator = right.Page.KeyAt(0).ToArray();
+        byte[] separator = endsEarly ? [.. node.Page.KeyAt(index - 1), 0] : right.Page.KeyAt(0).ToArray();
         if (!right.IsLeaf)
         {
             right.Page.ClearFirstKey();

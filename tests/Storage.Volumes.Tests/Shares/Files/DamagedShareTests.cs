@@ -29,6 +29,10 @@ public sealed class DamagedShareTests
                 Array.ForEach(places.Split(','), place => Damage(volume, BlockOf(sound, place), loses));
                 if (survives)
                 {
+                    Assert.Equal(
+                        places.EndsWith("log", StringComparison.Ordinal) ? 0 : 1,
+                        (await bench.CheckAsync(volume)).ProblemCount
+                    );
                     ShareFileSystem share = await bench.MountAsync(volume);
                     Assert.Equal(expected, await SampleShare.DescribeAsync(share));
                     await bench.ExpectNoLeakAsync(share, volume);
@@ -125,9 +129,7 @@ public sealed class DamagedShareTests
                         page.AsSpan().IndexOf(data) < 0
                         && !saved.Any(file => file.Read(0, 2000).AsSpan().SequenceEqual(data))
                     );
-
-                // The leaf may end with the record of a file whose data begins the next one.
-                Assert.InRange(missing, 0, 1);
+                Assert.Equal(0, missing);
             }
         });
 
@@ -141,6 +143,8 @@ public sealed class DamagedShareTests
     [InlineData("size", "has data beyond its end")]
     [InlineData("attributes", "miscounts its extended attributes")]
     [InlineData("inline", "has wrong inline data")]
+    [InlineData("inline apart", "has wrong inline data")]
+    [InlineData("unclaimed data", "without their records")]
     [InlineData("cut", "is missing from the orphan list")]
     [InlineData("orphan", "has nothing to be freed")]
     [InlineData("cookie", "has lost entries")]
@@ -182,6 +186,8 @@ public sealed class DamagedShareTests
             "size" => () => InodeTable.Put(tree, file with { Size = 1 }),
             "attributes" => () => InodeTable.Put(tree, file with { AttributeCount = 2 }),
             "inline" => () => InodeTable.Put(tree, file with { HasInlineData = true }),
+            "inline apart" => () => InodeTable.Put(tree, file with { HasInlineData = true, IsInlineApart = true }),
+            "unclaimed data" => () => tree.Put(TreeKeys.Of(TreeKeys.Apart, KeyKind.Inline, number), [1]),
             "cut" => () => InodeTable.Put(tree, file with { IsBeingCut = true }),
             "orphan" => () => tree.Put(InodeTable.OrphanKeyOf(number), []),
             "cookie" => () => tree.Delete(TreeKeys.Of(directory, KeyKind.Cookie, EntryTable.FirstCookie)),

@@ -38,6 +38,25 @@ public sealed class FileScaleTests
         });
     }
 
+    [Fact]
+    public void FilesOfOneBlockFillTheirPagesAndAListingDoesNotReadThem() => ShareBench.Run(1, async bench =>
+        {
+            const int Files = 600;
+            CrashableVolume volume = bench.NewVolume();
+            ShareFileSystem share = await bench.MountAsync(volume);
+            for (int i = 0; i < Files; i++)
+            {
+                await share.MakeAsync(Top, $"{i}", bench.Bytes(4096));
+            }
+
+            await share.UnmountAsync();
+            Assert.InRange(SampleShare.LeavesOf(volume).Count, Files / 3, (Files / 3) + 12);
+            share = await bench.MountAsync(volume);
+            int before = volume.Reads;
+            Assert.Equal(Files, (await share.ListAsync(Top)).Count);
+            Assert.InRange(volume.Reads - before, 1, 10);
+        });
+
     [Theory]
     [InlineData(1)]
     [InlineData(-1)]
@@ -78,14 +97,14 @@ public sealed class FileScaleTests
         });
 
     [Fact]
-    public void ASmallFileCostsThreeWritesAndParallelCreationsShareBatches() => ShareBench.Run(1, async bench =>
+    public void ASmallFileCostsTwoWritesAndParallelCreationsShareBatches() => ShareBench.Run(1, async bench =>
         {
             CrashableVolume volume = bench.NewVolume();
             ShareFileSystem share = await bench.MountAsync(volume);
             int before = volume.Writes;
-            await share.MakeAsync(Top, "block", bench.Bytes(4096));
+            await share.MakeAsync(Top, "blocks", bench.Bytes(4097));
             Assert.Equal(before + 3, volume.Writes);
-            await share.MakeAsync(Top, "inline", bench.Bytes(2048));
+            await share.MakeAsync(Top, "inline", bench.Bytes(4096));
             Assert.Equal(before + 5, volume.Writes);
             await share.MakeManyAsync(Top, Enumerable.Range(0, 64).Select(i => $"{i}"));
             Assert.InRange(volume.Writes, before + 6, before + 9);
