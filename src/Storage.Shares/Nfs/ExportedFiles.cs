@@ -15,11 +15,12 @@ internal readonly record struct HandledEntry(byte[] Name, ulong Cookie, HandledF
 
 /// <summary>What clients see of a share, whatever version of NFS they speak: its files, and its snapshots below
 /// <c>/.snapshots</c>. That directory is not listed, so that programs which walk the tree do not enter it.</summary>
-internal sealed class ExportedFiles(ShareFileSystem live, INfsHost host, MountOptions options) : IDisposable
+internal sealed class ExportedFiles(ShareFileSystem live, INfsHost host, MountOptions options, StateAccount account)
+    : IDisposable
 {
     private const ulong FirstCookie = 3;
 
-    private readonly SnapshotMounts _snapshots = new(host, options);
+    private readonly SnapshotMounts _snapshots = new(host, options, account);
 
     /// <summary>The share itself.</summary>
     public ShareFileSystem Live => live;
@@ -27,6 +28,9 @@ internal sealed class ExportedFiles(ShareFileSystem live, INfsHost host, MountOp
     public long Incarnation => options.Incarnation;
 
     public string Name => host.Name;
+
+    /// <inheritdoc cref="SnapshotMounts.Bytes"/>
+    public long SnapshotBytes => _snapshots.Bytes;
 
     public static bool IsReadOnly(ShareGrant grant, FileHandle handle) =>
         grant.IsReadOnly || handle.Snapshot != 0 || handle == FileHandle.Snapshots;

@@ -17,9 +17,15 @@ public sealed class NfsServer : IDisposable
     private readonly ExportedFiles _files;
     private readonly Nfs3Service _three;
     private readonly Nfs4Service _four;
+    private readonly RecentChanges _recent;
+    private readonly StateAccount _account;
 
-    private NfsServer(ExportedFiles files, Nfs4Service four) =>
-        (_files, _three, _four) = (files, new Nfs3Service(files), four);
+    private NfsServer(ExportedFiles files, Nfs4Service four, StateAccount account)
+    {
+        (_files, _four, _account, _recent) = (files, four, account, new RecentChanges(account));
+        _three = new Nfs3Service(files, _recent);
+        account.Measure = () => files.SnapshotBytes + _recent.Bytes + four.State.Bytes;
+    }
 
     private enum Acceptance
     {
@@ -42,29 +48,36 @@ public sealed class NfsServer : IDisposable
     /// <param name="options">Those with which the share was mounted.</param>
     /// <param name="lease">For how long a silent client keeps its opens and locks. Grace lasts half as long
     /// again.</param>
+    /// <param name="memory">The gateway's memory for what clients hold.</param>
     /// <exception cref="ShareDamagedException">The recorded clients cannot be read.</exception>
     /// <exception cref="ShareStoppedException">The file system has stopped.</exception>
     public static async ValueTask<NfsServer> StartAsync(
         ShareFileSystem files,
         INfsHost host,
         MountOptions options,
-        TimeSpan lease
+        TimeSpan lease,
+        StateMemory memory
     )
     {
-        var exported = new ExportedFiles(files, host, options);
-        var state = new Nfs4State(exported, await files.Clients.ListAsync(), options, lease);
-        return new NfsServer(exported, new Nfs4Service(exported, state));
+        var account = new StateAccount(memory);
+        var exported = new ExportedFiles(files, host, options, account);
+        var state = new Nfs4State(exported, await files.Clients.ListAsync(), options, lease, account);
+        return new NfsServer(exported, new Nfs4Service(exported, state), account);
     }
+
+    /// <summary>Notes that a connection begins to carry calls.</summary>
+    /// <param name="grant">What it may do.</param>
+    public NfsConnection Connect(ShareGrant grant) => new(grant) { LastChange = _recent.Last };
 
     /// <summary>Carries out a call.</summary>
     /// <param name="record">The call, without the marks of its record. The caller keeps it until the task has ended.
     /// </param>
-    /// <param name="grant">What its connection may do.</param>
+    /// <param name="connection">Its connection, from <see cref="Connect"/>.</param>
     /// <param name="reply">Takes the reply, of at most <see cref="RpcLimits.ReplyBudgetOf"/> bytes.</param>
     /// <exception cref="MalformedDataException">The record is no call. Its connection should end.</exception>
     /// <exception cref="ShareStoppedException">The outcome is unknown. Its connection must end without a reply, so that
     /// the client sends the call again.</exception>
-    public async ValueTask HandleAsync(BufferSegment record, ShareGrant grant, XdrWriter reply)
+    public async ValueTask HandleAsync(BufferSegment record, NfsConnection connection, XdrWriter reply)
     {
         const int Reply = 1;
         const int Denied = 1;
@@ -96,8 +109,8 @@ public sealed class NfsServer : IDisposable
         var call = new RpcCall(
             id,
             procedure,
-            grant,
-            grant.AllowsRoot ? caller : caller.WithoutRoot(),
+            connection,
+            connection.Grant.AllowsRoot ? caller : caller.WithoutRoot(),
             arguments,
             reply
         );
@@ -123,6 +136,7 @@ public sealed class NfsServer : IDisposable
     {
         _four.State.Tick(passed);
         _files.Tick();
+        _account.Update();
     }
 
     /// <summary>Unmounts the snapshots, and ends all waits.</summary>
@@ -130,6 +144,7 @@ public sealed class NfsServer : IDisposable
     {
         _four.State.Waits.End();
         _files.Dispose();
+        _account.Dispose();
     }
 
     // Null for a flavor other than AUTH_NONE and AUTH_SYS.

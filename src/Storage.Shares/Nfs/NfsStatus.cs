@@ -10,6 +10,7 @@ public enum NfsStatus
     Ok = 0,
     NoEntry = FileError.NoEntry,
     NotPermitted = FileError.NotOwner,
+    Io = FileError.Io,
     Access = FileError.Access,
     Exists = FileError.Exists,
     CrossDevice = 18, // XDEV

@@ -5,7 +5,7 @@ namespace Storage.Nfs;
 
 /// <summary>Mounts a share's snapshots for as long as clients use them. Each holds the pages that its log changes, so
 /// only a few are kept.</summary>
-internal sealed class SnapshotMounts(INfsHost host, MountOptions options) : IDisposable
+internal sealed class SnapshotMounts(INfsHost host, MountOptions options, StateAccount account) : IDisposable
 {
     private const int MostIdle = 8;
     private const int MostMounted = 32;
@@ -16,8 +16,13 @@ internal sealed class SnapshotMounts(INfsHost host, MountOptions options) : IDis
 
     private readonly List<Mounted> _mounted = []; // the one that was used last comes last
     private Task _refresh = Task.CompletedTask;
+    private Task _lastMount = Task.CompletedTask;
     private long? _refreshedAt;
     private bool _isDisposed;
+
+    /// <summary>The bytes of the pages that the mounted snapshots hold.</summary>
+    public long Bytes =>
+        _mounted.Sum(one => one.HasFailed ? 0L : one.Files.Result.Value.Parts.Store.Tree.DirtyPages) * TreePage.Bytes;
 
     /// <summary>Lists the snapshots as they were a second ago at most.</summary>
     public async ValueTask<IReadOnlyList<VolumeSnapshot>> ListAsync()
@@ -39,7 +44,12 @@ internal sealed class SnapshotMounts(INfsHost host, MountOptions options) : IDis
             return FileError.Stale;
         }
 
-        Mounted mounted = _mounted.Find(one => one.Id == id) ?? new Mounted(id, MountAsync(id));
+        if (_mounted.Find(one => one.Id == id) is not { } mounted)
+        {
+            mounted = new Mounted(id, MountAsync(id, _lastMount));
+            _lastMount = mounted.Files;
+        }
+
         mounted.UsedAt = options.Time.GetTimestamp();
         _mounted.Remove(mounted);
         _mounted.Add(mounted);
@@ -75,8 +85,27 @@ internal sealed class SnapshotMounts(INfsHost host, MountOptions options) : IDis
         }
     }
 
-    private async Task<FileResult<ShareFileSystem>> MountAsync(ulong id)
+    private bool TryMakeRoom()
     {
+        account.Update();
+        if (!account.HasRoomFor(StateNeed.Speed))
+        {
+            Close(one => one != _mounted.FindLast(other => !other.HasFailed));
+            account.Update();
+        }
+
+        return account.HasRoomFor(StateNeed.Request);
+    }
+
+    // What a snapshot takes is known only after its mount, so they are mounted one at a time.
+    private async Task<FileResult<ShareFileSystem>> MountAsync(ulong id, Task before)
+    {
+        await Task.WhenAny(before);
+        if (!TryMakeRoom())
+        {
+            return FileError.Io;
+        }
+
         try
         {
             if (await host.OpenSnapshotAsync(id) is not { } disk)

@@ -20,7 +20,7 @@ internal sealed class RpcStream
 
     private readonly IByteStream _stream;
     private readonly ShareTenure _tenure;
-    private readonly ShareGrant _grant;
+    private readonly NfsConnection _connection;
     private readonly ShareLoop _owner;
     private readonly ConnectionMemory _memory;
     private BufferSegment _record; // what has arrived of a long call, or is arriving
@@ -33,7 +33,7 @@ internal sealed class RpcStream
 
     public RpcStream(IByteStream stream, ShareTenure tenure, ShareGrant grant, ShareLoop owner)
     {
-        (_stream, _tenure, _grant, _owner) = (stream, tenure, grant, owner);
+        (_stream, _tenure, _connection, _owner) = (stream, tenure, tenure.Server.Connect(grant), owner);
         _memory = new ConnectionMemory(owner.Core.Memory, own: 256 << 10, most: 32 << 20, Resume);
         _memory.ChargeTo(tenure.Info);
     }
@@ -160,7 +160,7 @@ internal sealed class RpcStream
         _owner.Calls++;
         try
         {
-            await _tenure.HandleAsync(record, _grant, reply);
+            await _tenure.HandleAsync(record, _connection, reply);
             if (!_isClosed)
             {
                 reply.SendTo(_stream);
@@ -188,7 +188,7 @@ internal sealed class RpcStream
 
     private void Fail(string problem)
     {
-        _owner.Options.ConnectionFailed(_grant.Host, problem);
+        _owner.Options.ConnectionFailed(_connection.Grant.Host, problem);
         _stream.Close();
     }
 }

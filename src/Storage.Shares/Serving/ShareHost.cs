@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Files;
 using Storage.Gateway;
+using Storage.Nfs;
 using Storage.Volumes;
 using Storage.Wire;
 
@@ -30,9 +31,16 @@ public interface IShareClient
 /// <summary>What the shares on one loop of a gateway have in common.</summary>
 /// <param name="Core">The loop's volumes.</param>
 /// <param name="Cache">Keeps the pages of their trees.</param>
+/// <param name="Memory">Limits what the clients of all loops hold.</param>
 /// <param name="Problems">Takes what is wrong with them.</param>
 /// <param name="Lease">Gives the lease of NFS 4 for a server that starts.</param>
-public sealed record ShareContext(GatewayCore Core, PageCache Cache, ShareProblems Problems, Func<TimeSpan> Lease);
+public sealed record ShareContext(
+    GatewayCore Core,
+    PageCache Cache,
+    StateMemory Memory,
+    ShareProblems Problems,
+    Func<TimeSpan> Lease
+);
 
 /// <summary>
 /// One share at one gateway, for as long as it has clients there. The host waits for the volume's lock, and has its

@@ -19,7 +19,7 @@ public sealed class ShareLoop : IDisposable
     {
         (Server, Loop, Core) = (server, loop.Thread.Loop, loop.Core);
         Table = first?.Table.CreateFor(Loop) ?? new(Loop, MostConnections, StallPeriod);
-        _context = new(Core, new PageCache(), server.Problems, () =>
+        _context = new(Core, new PageCache(), server.Memory, server.Problems, () =>
             KnownSettings.ShareLease.In(Core.Store.Client.Map)
         );
     }

@@ -53,6 +53,8 @@ public sealed class ShareServer : IRelayedShares
 
     internal ShareProblems Problems { get; }
 
+    internal StateMemory Memory { get; } = new();
+
     /// <summary>Follows the map, and tries the ports again that it does not have. To be called a few times a second.
     /// </summary>
     /// <param name="map">The newest map.</param>
@@ -120,6 +122,8 @@ public sealed class ShareServer : IRelayedShares
     {
         page.Counter("storage_nfs_failures_total", "Exceptions that ended a share's connections")
             .Add(Problems.Failures);
+        page.Gauge("storage_nfs_state_bytes", "Memory for opens, locks, kept replies and entered snapshots")
+            .Add(Memory.Bytes);
         _first.WriteMetrics(page);
         return _loops.VisitOthersAsync(other => other.WriteMetrics(page));
     }

@@ -63,13 +63,13 @@ public sealed class ShareTenure : INfsHost, IDisposable
     internal bool IsBusy => _server.Clients > 0 || _server.IsInGrace || _files.IsReclaiming;
 
     /// <inheritdoc cref="NfsServer.HandleAsync"/>
-    public async ValueTask HandleAsync(BufferSegment record, ShareGrant grant, XdrWriter reply)
+    public async ValueTask HandleAsync(BufferSegment record, NfsConnection connection, XdrWriter reply)
     {
         await WhenOwnedAsync(isNew: true);
         _calls++;
         try
         {
-            await _server.HandleAsync(record, grant, reply);
+            await _server.HandleAsync(record, connection, reply);
             await WhenOwnedAsync(isNew: false);
         }
         catch (Exception e) when (e is not (MalformedDataException or ShareStoppedException))
@@ -142,7 +142,7 @@ public sealed class ShareTenure : INfsHost, IDisposable
         var tenure = new ShareTenure(volume, files, store.Time);
         try
         {
-            tenure._server = await NfsServer.StartAsync(files, tenure, options, context.Lease());
+            tenure._server = await NfsServer.StartAsync(files, tenure, options, context.Lease(), context.Memory);
             return tenure;
         }
         catch

@@ -26,6 +26,7 @@ internal sealed class ShareLink : IShareClient
     private readonly Queue<(byte[] Call, TaskCompletionSource<byte[]> Reply)> _waiting = new();
     private ShareHost? _host;
     private ShareTenure? _tenure;
+    private NfsConnection? _connection;
     private ShareLink? _onward;
     private string? _holder;
     private bool _hasHungUp;
@@ -73,7 +74,7 @@ internal sealed class ShareLink : IShareClient
 
     void IShareClient.Serve(ShareTenure tenure)
     {
-        _tenure = tenure;
+        (_tenure, _connection) = (tenure, tenure.Server.Connect(_grant));
         PassOn();
     }
 
@@ -143,7 +144,7 @@ internal sealed class ShareLink : IShareClient
         try
         {
             call.CopyTo(record.Span);
-            await _tenure!.HandleAsync(record.Slice(0, call.Length), _grant, reply);
+            await _tenure!.HandleAsync(record.Slice(0, call.Length), _connection!, reply);
             return reply.ToArray();
         }
         catch (ShareStoppedException)

@@ -4,6 +4,7 @@ using Storage.Client;
 using Storage.Files;
 using Storage.Gateway;
 using Storage.Messaging;
+using Storage.Nfs;
 using Storage.Shares;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Processes;
@@ -76,7 +77,9 @@ internal sealed class ShareNode(SimulatedCluster cluster, int number, ShareModel
                 model.Failed(new SimulationFailedException($"{Name}: {text}"));
             }
         });
-        _context = new ShareContext(core, new PageCache(leastPages: 2, mostPages: 2), problems, () => ShareModel.Lease);
+        _context = new ShareContext(core, new PageCache(leastPages: 2, mostPages: 2), new StateMemory(), problems, () =>
+            ShareModel.Lease
+        );
     }
 
     protected override void OnDead()

@@ -74,6 +74,41 @@ public sealed class Nfs3Tests
         });
 
     [Fact]
+    public void AWriteThatArrivesOnAnOldConnectionAfterItWasForgottenEndsThatConnection()
+    {
+        var world = new ShareWorld(memory: new StateMemory(mostBytes: 0, assuredBytes: 256 << 10));
+        world.Run(async () =>
+        {
+            Nfs4Mount mount = world.Mount("client");
+            MountedFile file = await mount.OpenAsync(null, "f");
+            ShareTenure tenure = (await world.Gateway.ConnectAsync())!;
+            NfsConnection old = tenure.Server.Connect(Trusted);
+            NfsConnection ofOtherMachine = tenure.Server.Connect(Trusted with { Host = "other" });
+            await world.WaitAsync(TimeSpan.FromSeconds(1));
+
+            await world.CallAsync(Write(1), Trusted);
+            await Task.WhenAll(Enumerable.Range(2, 600).Select(id => world.CallAsync(Write(id), Trusted)));
+
+            Assert.Null(await TestGateway.TryCallAsync(tenure, old, Write(1)));
+            Assert.Equal(Pattern(100, 601), await ReadAllAsync(mount, file));
+            Assert.NotNull(await TestGateway.TryCallAsync(tenure, ofOtherMachine, Write(1)));
+            Assert.Equal(Pattern(100, 1), await ReadAllAsync(mount, file));
+
+            byte[] Write(int id)
+            {
+                using var call = new XdrWriter();
+                Nfs4Request.WriteHeader(call, (uint)id, 100_003, version: 3, (uint)Nfs3Procedure.Write, user: 0);
+                return call.WriteOpaque(file.Handle)
+                    .WriteHyper(0)
+                    .Write(100)
+                    .Write(2)
+                    .WriteOpaque(Pattern(100, id))
+                    .ToArray();
+            }
+        });
+    }
+
+    [Fact]
     public void AListingInSmallPiecesHasEachNameOnceAcrossAFailover() =>
         _world.Run(async () =>
         {

@@ -4,6 +4,7 @@ using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Nfs;
 using Storage.Simulation.Shares;
+using Storage.Volumes;
 using Xunit;
 using static Storage.Shares.Tests.ShareWorld;
 
@@ -57,6 +58,33 @@ public sealed class ServedShareTests
             await Task.WhenAll(Enumerable.Range(0, 48).Select(i => mount.OpenAsync(null, $"{i}")));
 
             Assert.InRange(world.Gateway.Operations - before, 2, 12);
+        });
+    }
+
+    [Fact]
+    public void ALimitHoldsBackDataButNeitherNamesNorLeases()
+    {
+        var world = new ShareWorld();
+        world.Run(async () =>
+        {
+            await world.Store.Settings.ChangeLimitsAsync(Name, none =>
+                none.With(LimitKind.Operations, new RateLimit(1))
+            );
+            (Nfs4Mount writer, Nfs4Mount other) = (world.Mount("writer"), world.Mount("other"));
+            MountedFile file = await writer.OpenAsync(null, "f");
+            Assert.True(await writer.TryLockAsync(file));
+            long began = world.Time.GetTimestamp();
+
+            Task writes = Task.WhenAll(
+                Enumerable.Range(1, 48).Select(i => writer.WriteAsync(file, i << 13, Pattern(4096)))
+            );
+            await other.MakeDirectoryAsync(null, "meanwhile");
+            Assert.InRange(world.Time.GetElapsedTime(began).TotalSeconds, 0, 1);
+            await writes;
+
+            Assert.InRange(world.Time.GetElapsedTime(began), Lease + TimeSpan.FromSeconds(5), 2 * Lease);
+            await writer.UnlockAsync(file);
+            Assert.False(file.IsLost);
         });
     }
 

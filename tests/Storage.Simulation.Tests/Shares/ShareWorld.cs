@@ -21,8 +21,9 @@ internal sealed class ShareWorld
 
     private int _gateways;
 
-    public ShareWorld(bool isEncrypted = false)
+    public ShareWorld(bool isEncrypted = false, StateMemory? memory = null)
     {
+        Memory = memory ?? new();
         Run(async () =>
         {
             VolumeInfo info = await new ShareCreation(Store).CreateAsync(
@@ -39,6 +40,9 @@ internal sealed class ShareWorld
     }
 
     public VolumeWorld Volumes { get; } = new();
+
+    /// <summary>The memory that all its gateways have for the state of NFS.</summary>
+    public StateMemory Memory { get; }
 
     public VolumeStore Store => Volumes.Store;
 
@@ -157,11 +161,12 @@ internal sealed class ShareWorld
     }
 }
 
-/// <summary>A gateway with one connection, which it opens again when it has ended.</summary>
+/// <summary>A gateway with one connection for each grant, which it opens again when it has ended.</summary>
 internal sealed class TestGateway : IShareClient
 {
     private readonly ShareWorld _world;
     private readonly ShareContext _context;
+    private readonly Dictionary<ShareGrant, NfsConnection> _connections = [];
     private TaskCompletionSource _reachable = new();
     private TaskCompletionSource<ShareTenure?>? _route;
     private ShareHost? _host;
@@ -180,7 +185,7 @@ internal sealed class TestGateway : IShareClient
         );
         Core = new GatewayCore(store, new($"gateway {number}") { Keys = new TinyContainer(), Cpu = CpuWorker.Inline });
         Problems = new ShareProblems(store.Time, Warnings.Add);
-        _context = new ShareContext(Core, new PageCache(), Problems, () => world.NextLease);
+        _context = new ShareContext(Core, new PageCache(), world.Memory, Problems, () => world.NextLease);
     }
 
     public GatewayCore Core { get; }
@@ -214,11 +219,19 @@ internal sealed class TestGateway : IShareClient
             return null;
         }
 
+        _connections[grant] = _connections.GetValueOrDefault(grant) ?? tenure.Server.Connect(grant);
+        byte[]? reply = await TryCallAsync(tenure, _connections[grant], call);
+        _ = reply is null && _connections.Remove(grant);
+        return reply;
+    }
+
+    public static async Task<byte[]?> TryCallAsync(ShareTenure tenure, NfsConnection connection, byte[] call)
+    {
         BufferSegment record = ShareWorld.Rent(call);
         using var reply = new XdrWriter();
         try
         {
-            await tenure.HandleAsync(record, grant, reply);
+            await tenure.HandleAsync(record, connection, reply);
             Assert.InRange(reply.Length, 12, RpcLimits.ReplyBudgetOf(call));
             return reply.ToArray();
         }
@@ -251,7 +264,11 @@ internal sealed class TestGateway : IShareClient
 
     public Task StopAsync() => _host!.StopAsync();
 
-    public void Serve(ShareTenure tenure) => _route!.SetResult(tenure);
+    public void Serve(ShareTenure tenure)
+    {
+        _connections.Clear();
+        _route!.SetResult(tenure);
+    }
 
     public void RelayTo(string holder) => RelayedTo = holder;
 

@@ -42,7 +42,7 @@ internal sealed class ClientOperations(Nfs4State state, long incarnation)
         }
 
         // Either the recorded client comes back, and the name is in use, or its grace ends.
-        if (state.Grace.AwaitsNamesake(name, verifier, Nfs4Client.HashOf(compound.Call.Grant.Host)))
+        if (state.Grace.AwaitsNamesake(name, verifier, compound.Call.Connection.HostHash))
         {
             return NfsStatus.Delay;
         }
@@ -54,7 +54,10 @@ internal sealed class ClientOperations(Nfs4State state, long incarnation)
 
         if (client?.Verifier != verifier || client.User != compound.Caller.User)
         {
-            client = state.Clients.TryAdd(name, verifier, compound.Caller.User, compound.Call.Grant.Host);
+            StateNeed need = state.Grace.Missing.Contains(name) ? StateNeed.Reclaim : StateNeed.Request;
+            client = state.Account.HasRoomFor(need)
+                ? state.Clients.TryAdd(name, verifier, compound.Caller.User, compound.Call.Grant.Host)
+                : null;
         }
 
         if (client is null)

@@ -7,7 +7,6 @@ namespace Storage.Nfs;
 internal sealed class SessionOperations(Nfs4State state)
 {
     private const int MostSessions = 8;
-    private const int MostWideSessions = 256;
     private const uint KnownFlags = 0x7;
     private const uint ForeChannel = 0x1;
 
@@ -43,8 +42,9 @@ internal sealed class SessionOperations(Nfs4State state)
             : NfsStatus.Ok;
         if (status == NfsStatus.Ok)
         {
-            // Each slot keeps a reply, so sessions get narrow when there are very many.
-            bool isCrowded = state.Clients.All.Sum(one => one.Sessions.Count) >= MostWideSessions;
+            // Each slot keeps a reply, so sessions get narrow when memory is short.
+            state.Account.Update();
+            bool isCrowded = !state.Account.HasRoomFor(StateNeed.Speed);
             fore = isCrowded ? fore with { Slots = Math.Min(fore.Slots, client.Sessions.Count == 0 ? 8u : 1u) } : fore;
             var session = new Nfs4Session(client, state.Clients.DrawNumber(), fore);
             client.Sessions.Add(session);

@@ -9,22 +9,38 @@ namespace Storage.Nfs;
 /// <param name="AllowsRoot">Its root is not treated as <c>nobody</c>.</param>
 public sealed record ShareGrant(string Host, bool IsReadOnly, bool AllowsRoot);
 
+/// <summary>What a server knows of one connection.</summary>
+public sealed class NfsConnection
+{
+    internal NfsConnection(ShareGrant grant) => (Grant, HostHash) = (grant, Nfs4Client.HashOf(grant.Host));
+
+    /// <summary>What it may do.</summary>
+    public ShareGrant Grant { get; }
+
+    internal ulong HostHash { get; }
+
+    /// <summary>The number of its last change by NFS 3, or of the server's last one before it began.</summary>
+    internal long LastChange { get; set; }
+}
+
 /// <summary>One call of a procedure (RFC 5531), behind its header.</summary>
 /// <param name="Id">The number by which the client finds the answer.</param>
 /// <param name="Procedure">What is called.</param>
-/// <param name="Grant">What its connection may do.</param>
+/// <param name="Connection">The connection that has brought it.</param>
 /// <param name="Caller">The user, with root squashed if the grant asks for that.</param>
 /// <param name="Arguments">Stands at the arguments.</param>
 /// <param name="Reply">Takes the results.</param>
 internal sealed record RpcCall(
     uint Id,
     uint Procedure,
-    ShareGrant Grant,
+    NfsConnection Connection,
     FileCaller Caller,
     XdrReader Arguments,
     XdrWriter Reply
 )
 {
+    public ShareGrant Grant => Connection.Grant;
+
     /// <summary>The most bytes of its reply, for which its connection has set memory aside.</summary>
     public int ReplyBudget { get; } = RpcLimits.ReplyBudgetOf(Arguments.Bytes.Span);
 }

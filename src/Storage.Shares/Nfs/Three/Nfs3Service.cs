@@ -1,5 +1,3 @@
-using Storage.Coding;
-
 namespace Storage.Nfs;
 
 /// <summary>The procedures of NFS 3 (RFC 1813, section 3.3).</summary>
@@ -28,51 +26,18 @@ internal enum Nfs3Procedure
     Commit = 21,
 }
 
-/// <summary>Serves NFS 3. It remembers the last replies to calls that must not run twice, because a client repeats its
-/// calls when a connection breaks. Writes are among them: a first try that arrives late would undo newer
-/// ones.</summary>
-internal sealed class Nfs3Service(ExportedFiles files)
+/// <summary>Serves NFS 3.</summary>
+internal sealed class Nfs3Service(ExportedFiles files, RecentChanges recent)
 {
-    private const int MostRemembered = 16_384;
-    private const int ComparedBytes = 1024;
-
     private readonly Nfs3Queries _queries = new(files);
     private readonly Nfs3Changes _changes = new(files);
-    private readonly Dictionary<CallId, Task<byte[]>> _replies = [];
-    private readonly Queue<CallId> _remembered = new();
 
-    public async ValueTask RunAsync(RpcCall call)
-    {
-        if (
-            (Nfs3Procedure)call.Procedure
-            is not (Nfs3Procedure.SetAttributes or (>= Nfs3Procedure.Write and <= Nfs3Procedure.Link))
-        )
-        {
-            await AnswerAsync(call);
-            return;
-        }
-
-        ReadOnlySpan<byte> arguments = call.Arguments.Bytes.Span[call.Arguments.Position..];
-        var id = new CallId(
-            call.Grant.Host,
-            call.Id,
-            call.Procedure,
-            Crc32C.Compute(arguments[..Math.Min(arguments.Length, ComparedBytes)])
-        );
-        if (_replies.TryGetValue(id, out Task<byte[]>? first))
-        {
-            call.Reply.WriteFixed(await first);
-            return;
-        }
-
-        if (_remembered.Count == MostRemembered)
-        {
-            _replies.Remove(_remembered.Dequeue());
-        }
-
-        _remembered.Enqueue(id);
-        await (_replies[id] = AnswerAndCopyAsync(call));
-    }
+    public ValueTask RunAsync(RpcCall call) =>
+        (Nfs3Procedure)call.Procedure
+            is Nfs3Procedure.SetAttributes
+                or (>= Nfs3Procedure.Write and <= Nfs3Procedure.Link)
+            ? recent.RunOnceAsync(call, AnswerAsync)
+            : AnswerAsync(call);
 
     // The attributes that a refusal may carry, and that it leaves out.
     private static int OptionalsOf(Nfs3Procedure procedure) =>
@@ -86,13 +51,6 @@ internal sealed class Nfs3Service(ExportedFiles files)
             or (>= Nfs3Procedure.Write and <= Nfs3Procedure.RemoveDirectory) => 2,
             _ => 1,
         };
-
-    private async Task<byte[]> AnswerAndCopyAsync(RpcCall call)
-    {
-        XdrMark start = call.Reply.Mark;
-        await AnswerAsync(call);
-        return call.Reply.Since(start).ToArray();
-    }
 
     private async ValueTask AnswerAsync(RpcCall call)
     {
@@ -125,6 +83,4 @@ internal sealed class Nfs3Service(ExportedFiles files)
             Nfs3Procedure.Link => _changes.LinkAsync(call, handle),
             _ => _changes.CreateAsync(call, handle),
         };
-
-    private readonly record struct CallId(string Host, uint Id, uint Procedure, uint Arguments);
 }

@@ -13,6 +13,9 @@ namespace Storage.Nfs;
 /// <param name="host">The machine from which it came.</param>
 internal sealed class Nfs4Client(ulong id, string name, ulong verifier, uint user, string host)
 {
+    private const int OwnBytes = 1024;
+    private const int BytesOfRange = 64;
+
     public ulong Id => id;
 
     public string Name => name;
@@ -52,6 +55,10 @@ internal sealed class Nfs4Client(ulong id, string name, ulong verifier, uint use
     public List<Nfs4Session> Sessions { get; } = [];
 
     public Dictionary<ulong, HeldState> States { get; } = [];
+
+    /// <summary>An estimate of its memory without its states, if each slot keeps the longest reply.</summary>
+    public long Bytes =>
+        OwnBytes + ((long)Ranges * BytesOfRange) + Sessions.Sum(one => (long)one.Limits.Slots * one.Limits.CachedBytes);
 
     public static ulong HashOf(string host) =>
         BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(host)));

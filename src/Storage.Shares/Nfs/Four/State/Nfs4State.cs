@@ -13,12 +13,18 @@ internal sealed class Nfs4State
     private readonly SerialWork _revocations;
     private bool _keepsOrphans = true;
 
-    public Nfs4State(ExportedFiles files, List<ClientRecord> recorded, MountOptions options, TimeSpan lease)
+    public Nfs4State(
+        ExportedFiles files,
+        List<ClientRecord> recorded,
+        MountOptions options,
+        TimeSpan lease,
+        StateAccount account
+    )
     {
-        (_files, Lease) = (files, lease);
+        (_files, Lease, Account) = (files, lease, account);
         Waits = new StateWaits(options.Time);
         Clients = new ClientTable(options.Random);
-        Opens = new OpenFileTable(files, Waits, (uint)options.Random.Next(1, int.MaxValue));
+        Opens = new OpenFileTable(files, Waits, account, (uint)options.Random.Next(1, int.MaxValue));
         Rights = new ReclaimRights(files.Live.Clients, recorded, lease);
         Grace = new GracePeriod(Rights.Recorded);
         _revocations = new SerialWork(files.Live.Parts.Store.Background, RevokeAsync);
@@ -26,6 +32,11 @@ internal sealed class Nfs4State
     }
 
     public TimeSpan Lease { get; }
+
+    public StateAccount Account { get; }
+
+    /// <summary>An estimate of its memory.</summary>
+    public long Bytes => Opens.Bytes + Clients.All.Sum(client => client.Bytes);
 
     public StateWaits Waits { get; }
 
@@ -73,7 +84,6 @@ internal sealed class Nfs4State
     public void Tick(TimeSpan passed)
     {
         Grace.Tick(passed);
-        Opens.Ranges = Clients.All.Sum(client => client.Ranges);
         foreach (Nfs4Client client in Clients.All.ToList())
         {
             // One that has reclaimed only a part must lose all, or it could reclaim the rest from the next server.

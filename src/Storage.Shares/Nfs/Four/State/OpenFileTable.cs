@@ -4,8 +4,9 @@ namespace Storage.Nfs;
 /// </summary>
 /// <param name="files">The share.</param>
 /// <param name="waits">Is woken when locks are freed.</param>
+/// <param name="account">Says whether the gateway has memory for more.</param>
 /// <param name="server">Tells this server's states from those of its predecessors; neither 0 nor all ones.</param>
-internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, uint server)
+internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, StateAccount account, uint server)
 {
     // The most opens and lock owners of one client, and the most ranges that it may lock.
     private const int MostOfClient = 100_000;
@@ -13,16 +14,13 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, uint 
     // The most opens, and the most locked ranges, of one file. Each request for another one looks at all of them.
     private const int MostOfFile = 10_000;
 
-    private const int MostRanges = 500_000;
-    private const long MostBytes = 128 << 20;
     private const int BytesOfState = 400; // without the name of its owner
 
     private readonly Dictionary<FileHandle, OpenFile> _open = [];
     private ulong _lastNumber;
-    private long _bytes;
 
-    /// <summary>The ranges that all clients had locked a moment ago.</summary>
-    public int Ranges { get; set; }
+    /// <summary>An estimate of the states' memory, without their ranges.</summary>
+    public long Bytes { get; private set; }
 
     public OpenFile? Find(FileHandle handle) => _open.GetValueOrDefault(handle);
 
@@ -32,10 +30,10 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, uint 
     /// <param name="client">Wants another open or lock owner.</param>
     /// <param name="siblings">The opens of that file, or the lock owners of that open.</param>
     public bool HasRoomFor(Nfs4Client client, int siblings) =>
-        client.States.Count < MostOfClient && siblings < MostOfFile && _bytes < MostBytes;
+        client.States.Count < MostOfClient && siblings < MostOfFile && HasMemoryFor(client);
 
     public bool HasRoomForRange(HeldState held) =>
-        held.Client.Ranges < MostOfClient && held.File.LockedRanges < MostOfFile && Ranges < MostRanges;
+        held.Client.Ranges < MostOfClient && held.File.LockedRanges < MostOfFile && HasMemoryFor(held.Client);
 
     /// <summary>Finds an owner's open, or adds one without any access. It takes over the caller's hold of the file.
     /// </summary>
@@ -79,13 +77,17 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, uint 
 
     public void CloseAll(Nfs4Client client) => client.States.Values.OfType<OpenState>().ToList().ForEach(Close);
 
+    // A client gets no new state before it has said that it has reclaimed all.
+    private bool HasMemoryFor(Nfs4Client client) =>
+        account.HasRoomFor(client.HasReclaimed ? StateNeed.Request : StateNeed.Reclaim);
+
     private T Add<T>(T state, List<T> to)
         where T : HeldState
     {
         state.Id = new StateId(0, server, ++_lastNumber);
         state.Client.States.Add(state.Id.Number, state);
         to.Add(state);
-        _bytes += BytesOfState + (2 * state.Owner.Length);
+        Bytes += BytesOfState + (2 * state.Owner.Length);
         return state;
     }
 
@@ -94,6 +96,6 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, uint 
     {
         state.Client.States.Remove(state.Id.Number);
         from.Remove(state);
-        _bytes -= BytesOfState + (2 * state.Owner.Length);
+        Bytes -= BytesOfState + (2 * state.Owner.Length);
     }
 }

@@ -13,7 +13,7 @@ internal sealed class ReclaimRights(ClientRecords records, List<ClientRecord> st
         one => Convert.ToHexString(one.Name),
         ReclaimRight.Read
     );
-    private Task _last = Task.CompletedTask;
+    private readonly Dictionary<string, Task> _changing = [];
 
     public IReadOnlyDictionary<string, ReclaimRight> Recorded => _durable;
 
@@ -21,7 +21,7 @@ internal sealed class ReclaimRights(ClientRecords records, List<ClientRecord> st
     public ValueTask<FileError> GrantAsync(Nfs4Client client, ClientMarks marks)
     {
         var wanted = new ReclaimRight(marks, client.Verifier, client.HostHash, lease);
-        return _last.IsCompleted && Has(client.Name, wanted)
+        return !_changing.ContainsKey(client.Name) && Has(client.Name, wanted)
             ? new(FileError.None)
             : new(ChangeAsync(client.Name, wanted));
     }
@@ -33,32 +33,39 @@ internal sealed class ReclaimRights(ClientRecords records, List<ClientRecord> st
         _durable.TryGetValue(name, out ReclaimRight known)
         && known == wanted with { Marks = known.Marks | wanted.Marks };
 
-    // One at a time, so that a client which comes back is recorded after its old record was removed.
-    private Task<FileError> ChangeAsync(string name, ReclaimRight right)
+    // One at a time for each name, so that a client which comes back is recorded after its old record was removed.
+    private async Task<FileError> ChangeAsync(string name, ReclaimRight right)
     {
-        Task<FileError> change = RunAsync(_last);
-        _last = change;
-        return change;
-
-        async Task<FileError> RunAsync(Task before)
+        var ended = new TaskCompletionSource();
+        (Task before, _changing[name]) = (_changing.GetValueOrDefault(name, Task.CompletedTask), ended.Task);
+        try
         {
-            await Task.WhenAny(before);
-            if (right.Marks != ClientMarks.None && Has(name, right))
-            {
-                return FileError.None; // otherwise the opens of a busy client would queue here for ever
-            }
-
-            FileError error = await records.MarkAsync(Convert.FromHexString(name), right.Marks, right.ToNote());
-            if (error == FileError.None && right.Marks == ClientMarks.None)
-            {
-                _durable.Remove(name);
-            }
-            else if (error == FileError.None)
-            {
-                _durable[name] = right with { Marks = _durable.GetValueOrDefault(name).Marks | right.Marks };
-            }
-
-            return error;
+            await before;
+            return right.Marks != ClientMarks.None && Has(name, right) ? FileError.None : await StoreAsync(name, right);
         }
+        finally
+        {
+            if (_changing[name] == ended.Task)
+            {
+                _changing.Remove(name);
+            }
+
+            ended.SetResult();
+        }
+    }
+
+    private async Task<FileError> StoreAsync(string name, ReclaimRight right)
+    {
+        FileError error = await records.MarkAsync(Convert.FromHexString(name), right.Marks, right.ToNote());
+        if (error == FileError.None && right.Marks == ClientMarks.None)
+        {
+            _durable.Remove(name);
+        }
+        else if (error == FileError.None)
+        {
+            _durable[name] = right with { Marks = _durable.GetValueOrDefault(name).Marks | right.Marks };
+        }
+
+        return error;
     }
 }

@@ -1,0 +1,71 @@
+using Storage.Coding;
+using Storage.Files;
+
+namespace Storage.Nfs;
+
+/// <summary>Lets each change of NFS 3 run only once. A client repeats its calls when a connection breaks, and their
+/// first tries may still arrive afterwards. A write that ran again then would undo newer ones.</summary>
+internal sealed class RecentChanges(StateAccount account)
+{
+    private const int MostRemembered = 16_384;
+    private const int FewestRemembered = 512;
+    private const int BytesOfOne = 512;
+    private const int ComparedBytes = 1024;
+
+    private readonly Dictionary<CallId, Task<byte[]>> _replies = [];
+    private readonly Queue<CallId> _remembered = new();
+
+    // The number of each machine's last change that was forgotten. Machines that share a place only reconnect more.
+    private readonly long[] _forgotten = new long[251];
+
+    /// <summary>The number of the last change. They are counted from 1.</summary>
+    public long Last { get; private set; }
+
+    public long Bytes => (long)_remembered.Count * BytesOfOne;
+
+    /// <summary>Writes the reply to a change, which is carried out unless it has been.</summary>
+    /// <exception cref="ShareStoppedException">The change may be a forgotten one. If its client still wants it, it
+    /// sends it again on a new connection.</exception>
+    public async ValueTask RunOnceAsync(RpcCall call, Func<RpcCall, ValueTask> change)
+    {
+        NfsConnection connection = call.Connection;
+        ReadOnlySpan<byte> arguments = call.Arguments.Bytes.Span[call.Arguments.Position..];
+        var id = new CallId(
+            connection.HostHash,
+            call.Id,
+            call.Procedure,
+            Crc32C.Compute(arguments[..Math.Min(arguments.Length, ComparedBytes)])
+        );
+        if (_replies.TryGetValue(id, out Task<byte[]>? first))
+        {
+            call.Reply.WriteFixed(await first);
+            return;
+        }
+
+        if (ForgottenOf(id) > connection.LastChange)
+        {
+            throw new ShareStoppedException("its client has long used another connection");
+        }
+
+        if (_remembered.Count >= (account.HasRoomFor(StateNeed.Speed) ? MostRemembered : FewestRemembered))
+        {
+            ForgottenOf(_remembered.Peek()) = Last - _remembered.Count + 1;
+            _replies.Remove(_remembered.Dequeue());
+        }
+
+        _remembered.Enqueue(id);
+        connection.LastChange = ++Last;
+        await (_replies[id] = RunAndCopyAsync(call, change));
+    }
+
+    private static async Task<byte[]> RunAndCopyAsync(RpcCall call, Func<RpcCall, ValueTask> change)
+    {
+        XdrMark start = call.Reply.Mark;
+        await change(call);
+        return call.Reply.Since(start).ToArray();
+    }
+
+    private ref long ForgottenOf(CallId id) => ref _forgotten[id.Host % (ulong)_forgotten.Length];
+
+    private readonly record struct CallId(ulong Host, uint Id, uint Procedure, uint Arguments);
+}
