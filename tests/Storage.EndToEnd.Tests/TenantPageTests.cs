@@ -154,6 +154,22 @@ public sealed class TenantPageTests(ClusterFixture cluster)
         await browser.PressAsync("Take snapshot", "disk@one taken", ("Snapshot's name", "one"));
         await browser.PressAsync("Move to trash", "Are you sure?");
         await browser.PressAsync("Do it", "stays in the trash");
+        (
+            await cluster.StorageAsync(
+                "share",
+                "create",
+                "volumes/rita/home",
+                "--size",
+                "32MiB",
+                "--allow",
+                "10.7.0.0/16"
+            )
+        ).Expect();
+        await browser.FollowAsync("My volumes");
+        await browser.FollowAsync("volumes/rita/home");
+        await browser.SeeAsync("10.7.0.0/16");
+        await browser.SeeAsync("sudo mount -t nfs");
+        (await cluster.StorageAsync("share", "rm", "volumes/rita/home", "--now")).Expect();
         await browser.FollowAsync("My usage");
         await browser.SeeAsync("of 20 GiB");
         Assert.Equal(200, (await browser.Page.GotoAsync("/my/backups"))!.Status);
