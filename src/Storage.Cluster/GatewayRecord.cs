@@ -61,6 +61,9 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
     /// long as the record does. It is 0 if the gateway has no portals, or if no id was free.</summary>
     public int PortalId { get; init; }
 
+    /// <summary>Whether it listens on the ports of shares while it is up. All gateways with portals do.</summary>
+    public bool ServesShares => Portals is not null && PortalId != 0;
+
     /// <summary>Whether a text can name a gateway.</summary>
     /// <param name="name">The text.</param>
     /// <returns>True for a kind, a dot, and letters, digits and <c>.-_:</c>, <see cref="LongestText"/> at

@@ -59,7 +59,7 @@ internal sealed class ShareKeeper
             _hasNeighbour = GatewayRecord
                 .AllOf(map)
                 .Any(other =>
-                    other is { Portals: not null, State: GatewayState.Up }
+                    other is { ServesShares: true, State: GatewayState.Up }
                     && other.Name != _name
                     && other.Host == _context.Label.Host
                 );
@@ -82,7 +82,7 @@ internal sealed class ShareKeeper
             loop.Loop,
             GatewayRecord
                 .AllOf(loop.Core.Store.Client.Map!)
-                .FirstOrDefault(other => other.PortalId != 0 && other.Portals?.OpenerName == holder)
+                .FirstOrDefault(other => other.ServesShares && other.Portals!.OpenerName == holder)
                 ?? throw new IOException("the cluster map knows no such gateway"),
             request,
             _context.Home.Identity.AllowsPlain ? null : _guards.GetOrAdd(loop, _ => _guard.Copy()).Context,

@@ -149,16 +149,13 @@ public sealed class ShareVolume : ILeaseUser, IAsyncDisposable
     /// <exception cref="VolumeException">The client must not open the volume.</exception>
     internal static void RefuseWrongUse(VolumeInfo info, Initiator initiator)
     {
-        bool isServer = ReferenceEquals(initiator, Initiator.ShareServer);
-        if (info.Snapshot is null && info.IsShare != isServer)
+        if (!ReferenceEquals(initiator, Initiator.ShareServer))
         {
-            throw new VolumeException(
-                VolumeProblem.Invalid,
-                isServer
-                    ? $"volume {info.Name} is no share"
-                    : $"volume {info.Name} is a share, and no disk: "
-                        + $"'storage share info {info.Name}' says how to mount it"
-            );
+            VolumeGuards.RefuseShare(info, "be attached");
+        }
+        else if (!info.IsShare)
+        {
+            throw new VolumeException(VolumeProblem.Invalid, $"volume {info.Name} is no share");
         }
     }
 

@@ -113,7 +113,7 @@ public static class ShareMessages
     private static IEnumerable<string> HostsOf(ClusterMap map) =>
         GatewayRecord
             .AllOf(map)
-            .Where(gateway => gateway is { Kind: "nbd", State: Cluster.GatewayState.Up, PortalId: not 0 })
+            .Where(gateway => gateway is { ServesShares: true, State: Cluster.GatewayState.Up })
             .Select(HostOf)
             .Distinct()
             .OrderBy(host => IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));

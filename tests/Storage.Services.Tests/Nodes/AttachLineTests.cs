@@ -198,6 +198,8 @@ public sealed class AttachLineTests
     [Fact]
     public void AVolumeThatNoGuestCanOpenIsRefused()
     {
+        _volume.IsShare = true;
+        AssertRefused("'storage share info vms/acme/disk'", () => Write(new()));
         _volume.MirrorCopy = true;
         AssertRefused("promote", () => Write(new()));
         _volume.State = "importing";
