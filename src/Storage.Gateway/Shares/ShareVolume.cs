@@ -37,6 +37,9 @@ public sealed class ShareVolume : ILeaseUser, IAsyncDisposable
     /// <summary>The volume with its limits.</summary>
     public IVolume Limited => Session.Volume;
 
+    /// <summary>The layer of <see cref="Limited"/> that keeps the limits; null if the volume is read-only.</summary>
+    public LimitedVolume? Limits => Session.Open.Layers.Limits;
+
     /// <summary>The volume without its limits.</summary>
     public IVolume Unlimited => Session.Open.Layers.Unlimited;
 
@@ -44,8 +47,9 @@ public sealed class ShareVolume : ILeaseUser, IAsyncDisposable
     /// it.</summary>
     public bool IsOwned => _lease.IsValid && !IsLost;
 
-    /// <inheritdoc cref="LockLease.Holder"/>
-    public string? Holder => _lease.Holder;
+    /// <summary>While the lock is waited for: the other gateway that was last seen to hold it. Otherwise null, also if
+    /// this gateway held it before a crash.</summary>
+    public string? Holder => _lease.Holder == _core.Options.Name ? null : _lease.Holder;
 
     /// <summary>The gateway was fenced, or the volume is gone. Only opening it anew can help.</summary>
     public bool IsLost => _hasFailed || Session.IsLost || Session.HasLostLock || Session.IsRevoked;

@@ -9,11 +9,12 @@ namespace Storage.Files;
 /// <param name="data">Takes the data of files, and obeys the volume's limits.</param>
 /// <param name="metadata">The same volume without its limits, which must not hold up the log, checkpoints or a
 /// failover.</param>
-public sealed class ShareDisk(IVolume data, IVolume metadata)
+/// <param name="limits">Counts the data that lies among the metadata; null if there are no limits.</param>
+public sealed class ShareDisk(IVolume data, IVolume metadata, LimitedVolume? limits)
 {
     /// <summary>Uses a volume that has no limits.</summary>
     public ShareDisk(IVolume volume)
-        : this(volume, volume) { }
+        : this(volume, volume, null) { }
 
     /// <summary>The volume has failed a request, and the exception is about to be thrown.</summary>
     internal event Action<ShareStoppedException>? Failed;
@@ -91,6 +92,9 @@ public sealed class ShareDisk(IVolume data, IVolume metadata)
         // A write to a part of a block has to read the rest, which may be lost.
         return WasRead(result) ? FileError.None : FileError.Io;
     }
+
+    /// <summary>Counts a transfer that the tree has served against the limits, and waits until they allow it.</summary>
+    internal ValueTask CountInlineAsync(bool isWrite, int bytes) => limits?.CountAsync(isWrite, bytes) ?? default;
 
     /// <summary>Gives the space of unused blocks back to the pool. Nothing relies on what they hold afterwards, so a
     /// pool that cannot do it now is no failure.</summary>

@@ -137,7 +137,7 @@ public sealed class ShareTenure : INfsHost, IDisposable
                 }
             },
         };
-        var disk = new ShareDisk(volume.Limited, volume.Unlimited);
+        var disk = new ShareDisk(volume.Limited, volume.Unlimited, volume.Limits);
         ShareFileSystem files = await ShareFileSystem.MountAsync(disk, options);
         var tenure = new ShareTenure(volume, files, store.Time);
         try

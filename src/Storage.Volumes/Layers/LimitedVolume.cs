@@ -118,6 +118,19 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         }
     }
 
+    /// <summary>Counts a read or a write that takes another way to the volume, and waits until it is its turn or
+    /// nobody waits for an answer any more.</summary>
+    /// <param name="isWrite">False for a read.</param>
+    /// <param name="bytes">Its length, not negative.</param>
+    public async ValueTask CountAsync(bool isWrite, int bytes)
+    {
+        Lane lane = isWrite ? _writes : _reads;
+        if (!MayGo(lane, bytes))
+        {
+            await WaitAsync(lane, bytes, default);
+        }
+    }
+
     /// <summary>The header was read again: what waits may go sooner.</summary>
     public void LookAgain() => Pump();
 

@@ -34,6 +34,18 @@ public sealed class FailoverTests
         });
 
     [Fact]
+    public void AGatewayThatIsBackAfterACrashRelaysNoClientToItself() =>
+        _world.Run(async () =>
+        {
+            await WriteAllAsync(_world.Mount("client"), "f", Pattern(5000));
+            _world.Gateway.IsCutOff = true;
+            var again = new TestGateway(_world, 1);
+
+            Assert.NotNull(await again.ConnectAsync());
+            Assert.Null(again.RelayedTo);
+        });
+
+    [Fact]
     public void AnOwnerThatLivesKeepsTheShareFromAGatewayThatHasAClient() =>
         _world.Run(async () =>
         {

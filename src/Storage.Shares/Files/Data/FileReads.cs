@@ -72,6 +72,11 @@ public sealed class FileReads
             return planned.Error;
         }
 
+        if (plan is { Inline.Length: > 0, Parts: [] })
+        {
+            await _parts.Store.Disk.CountInlineAsync(isWrite: false, plan.Inline.Length);
+        }
+
         try
         {
             bool[] areRead = await Task.WhenAll(

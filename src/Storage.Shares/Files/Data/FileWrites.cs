@@ -74,10 +74,17 @@ public sealed class FileWrites
             transaction => Plan(transaction, write),
             isStep: true
         );
-        if (!planned.IsOk || planned.Value is not null)
+        if (!planned.IsOk)
+        {
+            return planned.Error;
+        }
+
+        if (planned.Value is { } change)
         {
             // It has ended within the first transaction, which has to be durable now.
-            return planned.IsOk ? await _parts.Store.ConfirmAsync(planned.Value!.Value) : planned.Error;
+            FileResult<FileChange> confirmed = await _parts.Store.ConfirmAsync(change);
+            await (fillsHoles ? _parts.Store.Disk.CountInlineAsync(isWrite: true, data.Length) : default);
+            return confirmed;
         }
 
         FileError[] errors = await Task.WhenAll(write.Pieces.ConvertAll(piece => WriteAsync(write, piece)));
