@@ -44,6 +44,7 @@ internal static class ShareQueryCommands
                 );
                 Share[] shares = [.. pages.SelectMany(page => page.Shares)];
                 run.Print(shares, console => Show(shares).Print(console));
+                VolumeQueryCommands.FailForDamaged(pages.SelectMany(page => page.Damaged).Distinct());
             }
         );
     }

@@ -48,20 +48,24 @@ internal static class VolumeQueryCommands
                         ),
                     cancellation
                 );
-                string[] damaged = [.. pages.SelectMany(page => page.Damaged)];
-                Array.ForEach(damaged, ServiceCalls.Warn);
                 Volume[] volumes = [.. pages.SelectMany(page => page.Volumes)];
                 run.Print(volumes, console =>
                     (run.Get(protection) ? VolumeProtectionCommands.Show(volumes) : Show(volumes)).Print(console)
                 );
-                if (damaged.Length > 0)
-                {
-                    throw new OperatorException(
-                        $"{damaged.Length} volumes are not listed: their headers cannot be read."
-                    );
-                }
+                FailForDamaged(pages.SelectMany(page => page.Damaged));
             }
         );
+    }
+
+    /// <summary>Names the volumes that a listing has left out, and ends the command if there are any.</summary>
+    public static void FailForDamaged(IEnumerable<string> sentences)
+    {
+        string[] damaged = [.. sentences];
+        Array.ForEach(damaged, ServiceCalls.Warn);
+        if (damaged.Length > 0)
+        {
+            throw new OperatorException($"{damaged.Length} volumes are not listed: their headers cannot be read.");
+        }
     }
 
     public static Verb Info()

@@ -30,7 +30,7 @@ public sealed class ShareListing(ServiceContext context)
         }
 
         using var round = new PoolRound(context.Store);
-        List<List<Share>> answers = await round.EachAsync(
+        List<ShareList> answers = await round.EachAsync(
             pools.Where(pool => string.CompareOrdinal(pool.Name, after[0]) >= 0 && PrefixesIn(pool).Count > 0),
             pool =>
                 ReadAsync(
@@ -42,10 +42,11 @@ public sealed class ShareListing(ServiceContext context)
                     cancellation
                 )
         );
-        Share[] found = [.. answers.SelectMany(shares => shares).OrderBy(share => share.Pool, StringComparer.Ordinal)];
+        Share[] found = [.. answers.SelectMany(one => one.Shares).OrderBy(share => share.Pool, StringComparer.Ordinal)];
         var page = new ShareList
         {
             Shares = { found.Take(size) },
+            Damaged = { answers.SelectMany(one => one.Damaged).Take(Pages.Largest) },
             NextPageToken = found.Length > size ? Pages.TokenOf(KeyOf(found[size - 1])) : "",
         };
         caller.Report(round.Unread, page.UnreadPools);
@@ -59,7 +60,7 @@ public sealed class ShareListing(ServiceContext context)
 
     private static string KeyOf(Share share) => $"{share.Pool}/{VolumeName.Parse(share.FullName).Name}";
 
-    private static async Task<List<Share>?> ReadAsync(
+    private static async Task<ShareList?> ReadAsync(
         VolumeStore store,
         string pool,
         List<string> prefixes,
@@ -68,10 +69,10 @@ public sealed class ShareListing(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        var shares = new List<Share>();
+        var found = new ShareList();
         foreach (string prefix in prefixes)
         {
-            for (string? after = start; after is not null && shares.Count < most; )
+            for (string? after = start; after is not null && found.Shares.Count < most; )
             {
                 (IReadOnlyList<ListedVolume> volumes, after) = await store.Listing.ReadPageAsync(
                     pool,
@@ -80,18 +81,19 @@ public sealed class ShareListing(ServiceContext context)
                     Pages.Largest,
                     cancellation
                 );
+                found.Damaged.AddRange(volumes.Select(volume => volume.Damage).OfType<string>());
                 IEnumerable<VolumeInfo> headers = volumes.Select(volume => volume.Info).OfType<VolumeInfo>();
                 foreach (
                     VolumeInfo info in headers
                         .Where(one => one is { IsShare: true, MovedTo: null })
-                        .Take(most - shares.Count)
+                        .Take(most - found.Shares.Count)
                 )
                 {
-                    shares.Add(await ShareMessages.DescribeAsync(store, info, cancellation));
+                    found.Shares.Add(await ShareMessages.DescribeAsync(store, info, cancellation));
                 }
             }
         }
 
-        return shares;
+        return found;
     }
 }

@@ -109,7 +109,8 @@ internal sealed class MaintenanceLock
                     throw InUse(
                         $"volume {volume.Name}",
                         opener,
-                        head.Openers.All.Where(other => other != opener && other is { Snapshot: 0, ClientCount: > 0 })
+                        head.Openers.All.Where(other => other != opener && other is { Snapshot: 0, ClientCount: > 0 }),
+                        volume.IsShare
                     );
                 }
 
@@ -180,7 +181,12 @@ internal sealed class MaintenanceLock
     }
 
     /// <summary>The refusal to change what somebody has open.</summary>
-    public static VolumeException InUse(string what, VolumeOpener opener, IEnumerable<VolumeOpener>? others = null) =>
+    public static VolumeException InUse(
+        string what,
+        VolumeOpener opener,
+        IEnumerable<VolumeOpener>? others = null,
+        bool isShare = false
+    ) =>
         new(
             VolumeProblem.InUse,
             string.Create(
@@ -190,10 +196,10 @@ internal sealed class MaintenanceLock
                     + $"for {string.Join(", and for ", (others ?? []).Prepend(opener).Select(one => one.Describe()))}: "
             )
                 + (
-                    opener.AbsentCount == 0
-                        ? "detach it there first"
-                        : "detach it there first, or, if that guest is gone for good, have it forgotten ('volume "
-                            + "disconnect')"
+                    isShare ? "unmount it on all clients first, and wait some seconds until its gateway has closed it"
+                    : opener.AbsentCount == 0 ? "detach it there first"
+                    : "detach it there first, or, if that guest is gone for good, have it forgotten ('volume "
+                        + "disconnect')"
                 )
         );
 

@@ -2,6 +2,8 @@ using Google.Protobuf;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
+using Storage.Messaging;
+using Storage.Osd;
 using Storage.Tests.Kit.Block;
 using Storage.Volumes;
 using Xunit;
@@ -143,6 +145,23 @@ public sealed class ShareServiceTests
             Share clone = await AllowAsync("slow/clone", "10.0.0.9");
             Assert.Equal((20491, "10.0.0.9/32"), (clone.Port, ShareMessages.AdmittedTo(clone)));
             await FailsAsync(ErrorCode.Invalid, AllowAsync("fast/disk", "10.0.0.9"));
+        });
+
+    [Fact]
+    public void AListingNamesWhatItCannotRead() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync(Team);
+            await CreateAsync("fast/broken");
+            await _world.ChangeHeaderAsync(
+                await _world.Store.GetAsync(VolumeName.Parse("fast/broken")),
+                new ObjectOperation().AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, [99])
+            );
+
+            ShareList page = await Services.ShareListing.ListAsync(new(), Caller.Self, default);
+
+            Assert.Equal(Team, Assert.Single(page.Shares).FullName);
+            Assert.Contains("broken", Assert.Single(page.Damaged));
         });
 
     [Fact]

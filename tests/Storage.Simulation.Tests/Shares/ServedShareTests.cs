@@ -88,6 +88,29 @@ public sealed class ServedShareTests
         });
     }
 
+    [Theory]
+    [InlineData(LimitKind.Operations, 2, 20)]
+    [InlineData(LimitKind.WriteBytes, 8000, 10)]
+    [InlineData(LimitKind.ReadBytes, 8000, 10)]
+    public void FilesThatLieInTheTreeCountAgainstALimit(LimitKind kind, long perSecond, int seconds)
+    {
+        var world = new ShareWorld();
+        world.Run(async () =>
+        {
+            await world.Store.Settings.ChangeLimitsAsync(Name, none => none.With(kind, new RateLimit(perSecond)));
+            Nfs4Mount mount = world.Mount("client");
+            long began = world.Time.GetTimestamp();
+
+            for (int i = 0; i < 20; i++)
+            {
+                await WriteAllAsync(mount, $"f{i}", Pattern(4000, i));
+                Assert.Equal(Pattern(4000, i), await ReadAllAsync(mount, null, $"f{i}"));
+            }
+
+            Assert.InRange(world.Time.GetElapsedTime(began).TotalSeconds, seconds - 2, seconds + 2);
+        });
+    }
+
     [Fact]
     public void AfterARollbackOldHandlesLeadToNoFileAndOldClientsAreForgotten()
     {
@@ -98,6 +121,10 @@ public sealed class ServedShareTests
             Assert.True(await old.TryLockAsync(await old.OpenAsync(null, "kept")));
             await world.Store.CreateSnapshotAsync(Name with { Snapshot = "s" });
             byte[] undone = await old.MakeDirectoryAsync(null, "undone");
+            VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(async () =>
+                await world.Store.RollBackAsync(Name with { Snapshot = "s" })
+            );
+            Assert.Contains("unmount it on all clients", refusal.Message, StringComparison.Ordinal);
             await world.Gateway.StopAsync();
             await world.Store.RollBackAsync(Name with { Snapshot = "s" });
 
