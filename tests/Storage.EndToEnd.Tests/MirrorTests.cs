@@ -1,15 +1,16 @@
 using System.Net;
 using System.Text.Json.Nodes;
 using Storage.EndToEnd.Tests.Kit;
+using Storage.Tests.Kit.Tools;
 
 namespace Storage.EndToEnd.Tests;
 
 [Collection(ClusterCollection.Name)]
 public sealed class MirrorTests(ClusterFixture shared)
 {
-    [Fact]
+    [FactWith("nfs-cp", "nfs-ls")]
     [Trait("Length", "long")]
-    public async Task AVolumeFailsOverAndComesHomeWithNothingLost()
+    public async Task AVolumeAndAShareFailOverWithNothingLost()
     {
         await using OwnCluster home = await OwnCluster.UpAsync(shared, "home", 40, "--mons", "1"),
             away = await OwnCluster.UpAsync(shared, "away", 70, "--mons", "1");
@@ -60,6 +61,8 @@ public sealed class MirrorTests(ClusterFixture shared)
         await RunAsync(away, "mirror disable vm");
         Assert.Equal("1 0 3", await ReadAsync(away, "vm"));
 
+        await SwitchAShareOverAsync(home, away);
+
         await RunAsync(home, "mirror peer rm away");
         Assert.Contains("no peer of this cluster", await RunAsync(away, "mirror status"));
         await RefusedAsync(away, "mirror peer import " + token, "token is used");
@@ -68,6 +71,38 @@ public sealed class MirrorTests(ClusterFixture shared)
             HttpStatusCode.Unauthorized,
             (await stranger.PostAsync($"http://127.0.0.1:{away.PortBase + 15}/mirror/changes", null)).StatusCode
         );
+    }
+
+    private async Task SwitchAShareOverAsync(OwnCluster home, OwnCluster away)
+    {
+        string file = shared.TempFile("mirrored");
+        await TestFiles.RandomAsync(file, 300_001, 5);
+        NfsFiles first = await FilesAsync(home, "share create team --size 64MiB --allow 127.0.0.1", 38);
+        await first.PutAsync(file, "before");
+        await RunAsync(home, "mirror enable team --every 30d");
+        await AwaitStateAsync(away, "ok");
+        await first.PutAsync(file, "after");
+
+        await home.WaitAsync("the share's gateway to close it", async () =>
+        {
+            Tool.Result demotion = await home.StorageAsync("mirror", "demote", "team");
+            Assert.True(demotion.ExitCode == 0 || demotion.Error.Contains("unmount it"), demotion.Error);
+            return demotion.ExitCode == 0;
+        });
+        await RunAsync(away, "mirror promote team");
+        NfsFiles second = await FilesAsync(away, "share allow team 127.0.0.1", 39);
+        await second.AssertSameAsync(file, "before");
+        await second.AssertSameAsync(file, "after");
+        await second.PutAsync(file, "away");
+        await RunAsync(away, "share check team --read-data");
+
+        await RunAsync(away, "mirror disable team");
+        await AwaitStateAsync(home, "orphaned");
+        await RunAsync(home, "mirror disable team");
+
+        // The sites' own ranges for shares lie beyond the ports of this process.
+        Task<NfsFiles> FilesAsync(OwnCluster site, string line, int portOffset) =>
+            NfsFiles.OfAsync(site.JsonAsync($"{line} --port {shared.PortBase + portOffset}".Split(' ')), shared);
     }
 
     private static async Task<string> RunAsync(OwnCluster site, string line) =>

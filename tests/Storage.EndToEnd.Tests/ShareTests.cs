@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
 using Amazon.S3;
+using Storage.Block;
 using Storage.EndToEnd.Tests.Kit;
 using Storage.Tests.Kit.Tools;
 
@@ -17,33 +18,27 @@ public sealed class ShareTests(ClusterFixture cluster)
         await cluster.WholeAsync();
         string file = cluster.TempFile("shared");
         await TestFiles.RandomAsync(file, (9 << 20) + 123, 7);
-        string url = await UrlAsync("share", "create", "team", "--size", "256MiB", "--allow", "127.0.0.0/8");
-        (await Tool.RunAsync("nfs-cp", file, Below(url, "first"))).Expect();
+        NfsFiles team = await FilesAsync("share", "create", "team", "--size", "256MiB", "--allow", "127.0.0.0/8");
+        await team.PutAsync(file, "first");
         (await cluster.StorageAsync("volume", "snapshot", "create", "team@one")).Expect();
-        (await Tool.RunAsync("nfs-cp", file, Below(url, "second"))).Expect();
+        await team.PutAsync(file, "second");
 
         string gateway = (await cluster.DaemonNamesAsync()).First(name =>
             name.StartsWith("nbd", StringComparison.Ordinal)
         );
         await cluster.KillAsync(gateway);
         await cluster.StartAsync(gateway);
-        await AssertSameAsync(file, Below(url, "second"));
-        await AssertSameAsync(file, Below(url, ".snapshots/one/first"));
-        Assert.DoesNotContain(
-            "second",
-            (await Tool.RunAsync("nfs-ls", Below(url, ".snapshots/one"))).Expect().Output,
-            StringComparison.Ordinal
-        );
+        await team.AssertSameAsync(file, "second");
+        await team.AssertSameAsync(file, ".snapshots/one/first");
+        Assert.DoesNotContain("second", await team.ListAsync(".snapshots/one"), StringComparison.Ordinal);
         (await cluster.StorageAsync("share", "check", "team", "--read-data")).Expect();
 
         using AmazonS3Client s3 = cluster.S3Client(cluster.S3);
         await s3.PutBucketAsync("shares");
         await WithKeysAsync("volume", "backup", "create", "team", "-b", "shares");
         await WithKeysAsync("volume", "restore", "team", "restored", "-b", "shares");
-        await AssertSameAsync(
-            file,
-            Below(await UrlAsync("share", "allow", "restored", "127.0.0.1", "--read-only"), "second")
-        );
+        NfsFiles restored = await FilesAsync("share", "allow", "restored", "127.0.0.1", "--read-only");
+        await restored.AssertSameAsync(file, "second");
 
         (await cluster.StorageAsync("share", "rm", "team", "--force", "--now", "--with-snapshots")).Expect();
         (await cluster.StorageAsync("share", "rm", "restored", "--force", "--now")).Expect();
@@ -87,10 +82,38 @@ public sealed class ShareTests(ClusterFixture cluster)
         (await cluster.StorageAsync("share", "rm", "closed", "--force", "--now")).Expect();
     }
 
+    [Fact]
+    [Trait("Length", "long")]
+    public async Task ALateFirstCallOfNfs3EndsItsConnectionBecauseNewerCallsMayHaveGoneAnotherWay()
+    {
+        await cluster.WholeAsync();
+        using JsonDocument made = await cluster.JsonAsync(
+            "share create late --size 32MiB --allow 127.0.0.1".Split(' ')
+        );
+        int port = made.RootElement.GetProperty("port").GetInt32();
+        static byte[] Call(uint version, uint procedure) =>
+            Words(0x8000_002C, 7, 0, 2, 100_003, version, procedure, 0, 0, 0, 0, 0);
+        byte[] accepted = Words(7, 1, 0);
+        await cluster.WaitAsync("an answer to GETATTR", async () =>
+            await TryExchangeAsync(port, Call(3, 1), 16) is [_, _, _, _, .. var reply] && reply.SequenceEqual(accepted)
+        );
+
+        using TcpClient three = new(),
+            ping = new(),
+            four = new();
+        await Task.WhenAll(
+            ((TcpClient[])[three, ping, four]).Select(one => one.ConnectAsync(IPAddress.Loopback, port))
+        );
+        Assert.NotEmpty((await TryExchangeAsync(port, Call(3, 1), 16))!); // so those three have been accepted
+        await Task.Delay(new VolumeLockTimes().PathSilence); // their age is what is tested
+        Assert.Empty(await ExchangeAsync(three, Call(3, 1), 16));
+        Assert.Equal(accepted, (await ExchangeAsync(ping, Call(3, 0), 16))[4..]);
+        Assert.Equal(accepted, (await ExchangeAsync(four, Call(4, 1), 16))[4..]);
+        (await cluster.StorageAsync("share", "rm", "late", "--force", "--now")).Expect();
+    }
+
     private static byte[] Words(params uint[] words) =>
         [.. words.SelectMany(word => BitConverter.GetBytes(word).Reverse())];
-
-    private static string Below(string url, string path) => url.Replace("?", $"/{path}?", StringComparison.Ordinal);
 
     // Returns fewer bytes only if the server has closed the connection.
     private static async Task<byte[]> ExchangeAsync(TcpClient client, byte[] sent, int wanted)
@@ -127,25 +150,7 @@ public sealed class ShareTests(ClusterFixture cluster)
         return await ExchangeAsync(client, sent, wanted);
     }
 
-    private async Task<string> UrlAsync(params string[] command)
-    {
-        using JsonDocument share = await cluster.JsonAsync(command);
-        string url = share.RootElement.GetProperty("url").GetString()!;
-        await WaitForAsync(url);
-        return url;
-    }
-
-    private Task WaitForAsync(string url) =>
-        cluster.WaitAsync($"an answer from {url}", async () => (await Tool.RunAsync("nfs-ls", url)).ExitCode == 0);
-
-    private async Task AssertSameAsync(string file, string url)
-    {
-        string copy = cluster.TempFile("shared-copy");
-        File.Delete(copy);
-        await WaitForAsync(url[..url.LastIndexOf('/')] + url[url.IndexOf('?', StringComparison.Ordinal)..]);
-        (await Tool.RunAsync("nfs-cp", url, copy)).Expect();
-        (await Tool.RunAsync("cmp", file, copy)).Expect();
-    }
+    private Task<NfsFiles> FilesAsync(params string[] command) => NfsFiles.OfAsync(cluster.JsonAsync(command), cluster);
 
     private async Task WithKeysAsync(params string[] arguments) =>
         (
