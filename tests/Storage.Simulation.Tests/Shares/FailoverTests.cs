@@ -146,6 +146,31 @@ public sealed class FailoverTests
         });
 
     [Fact]
+    public void GraceDoesNotRunWhileAReclaimWaitsForAPage() =>
+        _world.Run(async () =>
+        {
+            // The file's record comes to lie on a page that a mount does not read.
+            Nfs4Mount mount = _world.Mount("client");
+            for (int i = 0; i < 100; i++)
+            {
+                await mount.MakeDirectoryAsync(null, $"{i}".PadRight(200, '_'));
+            }
+
+            MountedFile file = await mount.OpenAsync(null, "f");
+            Assert.True(await mount.TryLockAsync(file));
+            await _world.Gateway.StopAsync();
+            _world.FailOver();
+            await _world.Gateway.ConnectAsync();
+
+            _world.Gateway.DataDelay = _world.WaitAsync(4 * Lease);
+            await mount.RenewAsync();
+
+            Assert.True(_world.Gateway.DataDelay.IsCompleted);
+            Assert.False(file.IsLost);
+            await mount.WriteAsync(file, 0, Pattern(10));
+        });
+
+    [Fact]
     public void AMissingClientThatDeniedOthersHoldsUpOpensUntilItIsBack() =>
         _world.Run(async () =>
         {

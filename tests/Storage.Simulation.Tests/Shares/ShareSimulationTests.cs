@@ -18,4 +18,9 @@ public sealed class ShareSimulationTests
         );
         Assert.Equal(results[0].TraceHash, Run(1).TraceHash);
     }
+
+    [Fact]
+    [Trait("Length", "long")]
+    public void AClientWhoseReclaimWaitsForAPgUntilGraceWouldEndKeepsItsFile() =>
+        Assert.Null(new SimulationRun(302294, Scenario.Load("shares")).Execute().Failure);
 }

@@ -176,10 +176,14 @@ internal sealed class TestGateway : IShareClient
         _world = world;
         _reachable.SetResult();
         VolumeStore store = world.Volumes.NewStore(
-            before: (_, _) =>
+            before: (name, _) =>
             {
                 Operations++;
-                return _reachable.Task;
+                return
+                    name.StartsWith(Cluster.VolumeObjects.DataPrefix, StringComparison.Ordinal)
+                    && !DataDelay.IsCompleted
+                    ? DataDelay
+                    : _reachable.Task;
             },
             times: new VolumeLockTimes()
         );
@@ -201,6 +205,9 @@ internal sealed class TestGateway : IShareClient
 
     /// <summary>The operations that it has sent to OSDs.</summary>
     public int Operations { get; private set; }
+
+    /// <summary>The volume's data waits for this, while its lock is renewed as usual.</summary>
+    public Task DataDelay { get; set; } = Task.CompletedTask;
 
     public bool IsCutOff
     {

@@ -49,6 +49,12 @@ internal sealed class Nfs4Client(ulong id, string name, ulong verifier, uint use
     /// <summary>Its requests that wait for a lock or for the end of grace.</summary>
     public int Waiters { get; set; }
 
+    /// <summary>One of its requests has ended since the last tick.</summary>
+    public bool WasAnswered { get; set; }
+
+    /// <summary>It waits for the volume, and has not got on since the last tick.</summary>
+    public bool IsHeldUp => Requests > Waiters && !WasAnswered;
+
     /// <summary>The ranges that it has locked.</summary>
     public int Ranges { get; set; }
 

@@ -82,7 +82,7 @@ internal sealed class SessionSlot
     public void End(Nfs4Client client, byte[]? reply)
     {
         (IsBusy, Reply, Sequence) = (false, reply, reply is null ? Sequence - 1 : Sequence);
-        (client.Requests, client.Silence) = (client.Requests - 1, TimeSpan.Zero);
+        (client.Requests, client.Silence, client.WasAnswered) = (client.Requests - 1, TimeSpan.Zero, true);
         (TaskCompletionSource? ended, _ended) = (_ended, null);
         ended?.SetResult();
     }

@@ -83,9 +83,14 @@ internal sealed class Nfs4State
 
     public void Tick(TimeSpan passed)
     {
-        Grace.Tick(passed);
+        // A client that has come back must not lose its state because its reclaim waits for a page.
+        bool holdsUpReclaim =
+            Grace.IsActive && Clients.All.Any(one => one.IsHeldUp && Grace.Missing.Contains(one.Name));
+        Grace.Tick(holdsUpReclaim ? TimeSpan.Zero : passed);
         foreach (Nfs4Client client in Clients.All.ToList())
         {
+            client.WasAnswered = false;
+
             // One that has reclaimed only a part must lose all, or it could reclaim the rest from the next server.
             client.Silence = client.Requests > 0 ? TimeSpan.Zero : client.Silence + passed;
             if (
