@@ -105,7 +105,15 @@ internal sealed class FileUser(ClientNode node, ShareModel model, string name) :
         await RemoveAsync(file);
         await PauseAsync(Cluster.Scenario.ThinkTime * 3);
         await CompareAsync(open, content);
-        await Mount.CloseAsync(open);
+        try
+        {
+            await Mount.CloseAsync(open);
+        }
+        catch (Nfs4Exception e) when (e is { Status: NfsStatus.BadStateId, IsRepeated: true } && open.IsStale)
+        {
+            // The first try has freed the removed file, and its server has died before it could answer.
+            Cluster.Coverage.Count("share.last_close_repeated");
+        }
     }
 
     private async Task CompareAsync(MountedFile open, byte[] content)

@@ -23,4 +23,14 @@ public sealed class ShareSimulationTests
     [Trait("Length", "long")]
     public void AClientWhoseReclaimWaitsForAPgUntilGraceWouldEndKeepsItsFile() =>
         Assert.Null(new SimulationRun(302294, Scenario.Load("shares")).Execute().Failure);
+
+    [Fact]
+    [Trait("Length", "long")]
+    public void ARemovedFileIsGoneIfItsServerDiesJustAfterTheLastClose()
+    {
+        SimulationResult result = new SimulationRun(318766, Scenario.Load("shares")).Execute();
+
+        Assert.Null(result.Failure);
+        Assert.True(result.Coverage.ContainsKey("share.last_close_repeated"));
+    }
 }

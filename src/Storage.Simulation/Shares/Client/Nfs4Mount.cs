@@ -12,6 +12,9 @@ public sealed class MountedFile
     /// <summary>A server has refused to give the open or its lock back. Nothing can be done with it any more.</summary>
     public bool IsLost { get; internal set; }
 
+    /// <summary>It <see cref="IsLost"/> because the file itself no longer exists.</summary>
+    public bool IsStale { get; internal set; }
+
     /// <summary>The state under which it is read and written.</summary>
     public StateId State => Lock ?? Open;
 
@@ -272,6 +275,7 @@ public sealed class Nfs4Mount
             catch (Nfs4Exception e) when (e.Status != NfsStatus.BadSession)
             {
                 (file.IsLost, file.Open, file.Lock) = (true, StateId.Invalid, null);
+                file.IsStale = e.Status == NfsStatus.Stale;
             }
         }
     }
