@@ -134,8 +134,10 @@ internal sealed partial class NbdConnection
         return headerLength;
     }
 
+    // The specification has a write with extended headers announce its data by the flag, but QEMU never sets it. Data
+    // that is not taken as such, also that of a refused request, would be read as the next requests.
     private bool HasPayload(NbdRequest request) =>
-        _extended ? (request.Flags & NbdCommandFlags.PayloadLength) != 0 : request.Command == NbdCommand.Write;
+        request.Command == NbdCommand.Write || (_extended && (request.Flags & NbdCommandFlags.PayloadLength) != 0);
 
     private long CostOf(NbdRequest request) =>
         CostPerRequest
@@ -196,7 +198,7 @@ internal sealed partial class NbdConnection
             NbdCommand.Write when _extended => NbdCommandFlags.Fua | NbdCommandFlags.PayloadLength,
             _ => NbdCommandFlags.Fua,
         };
-        if ((request.Flags & ~allowed) != 0 || (request.Command == NbdCommand.Write && !HasPayload(request)))
+        if ((request.Flags & ~allowed) != 0)
         {
             return NbdError.Invalid;
         }

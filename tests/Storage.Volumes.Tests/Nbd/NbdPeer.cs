@@ -122,6 +122,16 @@ internal sealed class NbdPeer : IDisposable
             .. payload ?? [],
         ];
 
+    public static byte[] ExtendedRequest(int command, int flags, long offset, long length, ulong cookie) =>
+        [
+            .. Big(0x21e41c71, 4),
+            .. Big((ulong)flags, 2),
+            .. Big((ulong)command, 2),
+            .. Big(cookie, 8),
+            .. Big((ulong)offset, 8),
+            .. Big((ulong)length, 8),
+        ];
+
     /// <summary>The next answer: its error, or 0, and its content.</summary>
     public (uint Error, byte[] Data) Answer()
     {
@@ -151,15 +161,7 @@ internal sealed class NbdPeer : IDisposable
         byte[]? payload = null
     )
     {
-        Send([
-            .. Big(0x21e41c71, 4),
-            .. Big((ulong)flags, 2),
-            .. Big((ulong)command, 2),
-            .. Big(4711, 8),
-            .. Big((ulong)offset, 8),
-            .. Big((ulong)length, 8),
-            .. payload ?? [],
-        ]);
+        Send([.. ExtendedRequest(command, flags, offset, length, cookie: 4711), .. payload ?? []]);
         byte[] header = Receive(32);
         if (
             BinaryPrimitives.ReadUInt32BigEndian(header) != 0x6e8a278c

@@ -19,7 +19,8 @@ public sealed class NbdProtocolTests : IDisposable
         NoHole = 2,
         Df = 4,
         One = 8,
-        Fast = 16;
+        Fast = 16,
+        Payload = 32;
     private const uint Permission = 1,
         Invalid = 22,
         NoSpace = 28,
@@ -142,14 +143,12 @@ public sealed class NbdProtocolTests : IDisposable
     [Fact]
     public void ExtendedHeadersCarryLengthsOf64Bits()
     {
-        const int Payload = 32;
         using NbdPeer peer = _server.Connect();
         Assert.Equal(InvalidOption, Assert.Single(peer.Ask(NbdPeer.Extended, 1)).Type);
         Assert.Equal(1U, Assert.Single(peer.Ask(NbdPeer.Extended)).Type);
         Assert.Equal(0x8000000A, Assert.Single(peer.Ask(NbdPeer.Structured)).Type);
         peer.Begin("huge", extended: true);
         Assert.Equal(0U, peer.DoExtended(Write, Payload, 4096, 4096, new byte[4096]).Error);
-        Assert.Equal(Invalid, peer.DoExtended(Write, 0, 0, 4096).Error); // it says that no data follows
         Assert.Equal(Invalid, peer.DoExtended(Trim, Payload, 0, 100, new byte[100]).Error);
         Assert.Equal(Overflow, peer.DoExtended(Read, 0, 0, 1L << 33).Error);
         Assert.Equal(Invalid, peer.DoExtended(Read, 0, 1L << 40, 1).Error);
@@ -174,6 +173,72 @@ public sealed class NbdProtocolTests : IDisposable
         Assert.Equal(0U, peer.DoExtended(Flush, 0, 0, 0).Error);
         data = peer.DoExtended(Status, One, 0, 1L << 40).Data;
         Assert.Equal(1L << 40, BinaryPrimitives.ReadInt64BigEndian(data.AsSpan(8)));
+    }
+
+    /// <summary>QEMU asks for extended headers from 8.2 on, and never sets NBD_CMD_FLAG_PAYLOAD_LEN.</summary>
+    [Theory]
+    [InlineData("21e41c71 0000 0001 0000000000000001 0000000000001000 0000000000001000")]
+    [InlineData("21e41c71 0001 0001 0000000000000001 0000000000001000 0000000000001000")] // with FUA
+    public void AWriteAsQemuSendsItIsStored(string header)
+    {
+        byte[] data = new Random(1).GetItems<byte>([1, 2, 3, 0xff], 4096);
+        using NbdPeer peer = _server.Connect().Begin("disk", extended: true);
+        peer.Send([.. Convert.FromHexString(header.Replace(" ", "", StringComparison.Ordinal)), .. data]);
+        Assert.Equal(
+            "6e8a278c 0001 0000 0000000000000001 0000000000001000 0000000000000000".Replace(
+                " ",
+                "",
+                StringComparison.Ordinal
+            ),
+            Convert.ToHexStringLower(peer.Receive(32))
+        );
+        Assert.Equal(data, peer.DoExtended(Read, 0, 4096, 4096).Data[8..]);
+    }
+
+    /// <summary>A guest chooses the data of its writes, so the data can look like any request.</summary>
+    [Theory]
+    [InlineData("disk", false, Write, 0, 64 << 20, NoSpace)]
+    [InlineData("disk", false, Write, One, 0, Invalid)]
+    [InlineData("disk", false, Write, Payload, 0, Invalid)]
+    [InlineData("disk@then", false, Write, 0, 0, Permission)]
+    [InlineData("disk", true, Write, 0, 64 << 20, NoSpace)]
+    [InlineData("disk", true, Write, Payload, 64 << 20, NoSpace)]
+    [InlineData("disk", true, Write, 0x8000, 0, Invalid)]
+    [InlineData("disk@then", true, Write, 0, 0, Permission)]
+    [InlineData("disk", true, Read, Payload, 0, Invalid)]
+    [InlineData("disk", true, Status, Payload, 0, Invalid)]
+    [InlineData("disk", true, 99, Payload, 0, Invalid)]
+    public void TheDataOfARefusedRequestIsNotReadAsRequests(
+        string export,
+        bool extended,
+        int command,
+        int flags,
+        long offset,
+        uint expected
+    )
+    {
+        byte[] kept = [.. Enumerable.Repeat((byte)7, 4096)];
+        using NbdPeer owner = _server.Connect().Begin("disk", extended: true);
+        Assert.Equal(0U, owner.DoExtended(Write, 0, 0, kept.Length, kept).Error);
+        byte[] zeroing = extended
+            ? NbdPeer.ExtendedRequest(WriteZeroes, 0, 0, 4096, cookie: 2)
+            : NbdPeer.Request(WriteZeroes, 0, 0, 4096, cookie: 2);
+        byte[] data = [.. Enumerable.Repeat(zeroing, 10_000).SelectMany(bytes => bytes)]; // more than one delivery
+
+        using NbdPeer peer = _server.Connect().Begin(export, extended);
+        if (extended)
+        {
+            Assert.Equal(expected, peer.DoExtended(command, flags, offset, data.Length, data).Error);
+            Assert.Equal(kept, peer.DoExtended(Read, 0, 0, 4096).Data[8..]);
+        }
+        else
+        {
+            peer.Send(NbdPeer.Request(command, flags, (ulong)offset, (uint)data.Length, payload: data));
+            Assert.Equal(expected, peer.Answer().Error);
+            Assert.Equal(kept, peer.Do(Read, 0, 0, 4096).Data[8..]);
+        }
+
+        Assert.Empty(_server.Problems);
     }
 
     [Fact]

@@ -130,11 +130,11 @@ internal sealed class NbdFuzzer(int port) : IFuzzer
         {
             int command = (ushort)_random.Mostly(_random.Pick(Read, Read, Write, Write, 3, 4, 5, WriteZeroes, 7), 40);
             int flags = (ushort)_random.Mostly(_random.OneIn(3) ? 1 << _random.Next(5) : 0, 40);
-            flags |= _isExtended && command == Write ? HasPayload : 0;
+            flags |= _isExtended && command == Write && _random.OneIn(2) ? HasPayload : 0; // libnbd does, QEMU not
             long length = _random.Mostly(_random.Length(_random.OneIn(30) ? LongestPayload : 1 << 16), 8);
             length = _isExtended ? length : (uint)length;
             long offset = _random.Pick(0, _random.Length(1 << 25), _export.Size - length, _random.Mostly(-length, 2));
-            bool hasPayload = _isExtended ? (flags & HasPayload) != 0 : command == Write;
+            bool hasPayload = command == Write || (_isExtended && (flags & HasPayload) != 0);
             bool takesRoom =
                 (hasPayload && length <= LongestPayload) || (command == WriteZeroes && (flags & NoHole) != 0);
             if (takesRoom && (_export.Name == "huge" || !takesAnswers) && length > 8192)
