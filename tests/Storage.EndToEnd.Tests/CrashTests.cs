@@ -105,23 +105,12 @@ public sealed class CrashTests(ClusterFixture cluster)
         Assert.True(flipped > 0, $"the data is not in {victim}'s block file");
         await cluster.StartAsync(victim);
         await cluster.WaitAsync($"{victim} as primary again", async () =>
-        {
-            using JsonDocument now = await cluster.JsonAsync(
-                "pg",
-                "query",
-                stat.RootElement.GetProperty("pgid").GetString()!
-            );
-            using JsonDocument osds = await cluster.JsonAsync("status");
-            using JsonDocument place = await cluster.JsonAsync("pg", "ls", "--pool", "volumes");
-            return place
-                .RootElement.GetProperty("pgs")
-                .EnumerateArray()
-                .Any(pg =>
-                    pg.GetProperty("pgid").GetString() == stat.RootElement.GetProperty("pgid").GetString()
-                    && pg.GetProperty("state").GetString() == "active+clean"
-                    && $"osd.{pg.GetProperty("primary").GetInt32()}" == victim
-                );
-        });
+            (await cluster.Admin.PgListAsync(new() { Pool = "volumes" })).Pgs.Any(pg =>
+                pg.Pgid == stat.RootElement.GetProperty("pgid").GetString()
+                && pg.State == "active+clean"
+                && $"osd.{pg.Primary}" == victim
+            )
+        );
 
         using (NbdClient client = await NbdClient.ConnectAsync(cluster.NbdPort, volume))
         {

@@ -14,7 +14,7 @@ public sealed class GatewayHealthTests(ClusterFixture cluster)
         string nbd = $"nbd.{Environment.MachineName}:{cluster.NbdPort}";
         await cluster.StopAsync("s3.0");
         await cluster.KillAsync("nbd.0");
-        await cluster.WaitAsync("the warning", async () => (await TextAsync("health")).Contains("gateway"));
+        await cluster.WaitForCheckAsync("GATEWAY_DOWN");
 
         Assert.Matches(
             @"^HEALTH_WARN gateway nbd\.\S+ is down since \d\d:\d\d UTC\n"

@@ -37,8 +37,8 @@ public sealed class NamedCauseTests(ClusterFixture shared)
         await using OwnCluster cluster = await OwnCluster.UpAsync(shared, "waiting", 50, "--mons", "1");
         await cluster.OkAsync("daemon", "kill", "osd.0", "osd.1");
         Task<Tool.Result> creation = cluster.StorageAsync("volume", "create", "late", "--size", "1MiB");
-        await cluster.WaitAsync("the OSD reports that a request waits", async () =>
-            (await cluster.StorageAsync("health", "--detail")).Output.Contains("SLOW_OPS", StringComparison.Ordinal)
+        await cluster.WaitAsync("the OSD reports that a request waits", async admin =>
+            (await admin.StatusAsync(new())).Checks.Any(check => check.Code == "SLOW_OPS")
         );
         await cluster.OkAsync("daemon", "start", "osd.0", "osd.1");
 

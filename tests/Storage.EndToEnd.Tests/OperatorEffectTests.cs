@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Text.Json;
 using Storage.EndToEnd.Tests.Kit;
+using Storage.Rpc.Admin;
 
 namespace Storage.EndToEnd.Tests;
 
@@ -30,32 +31,30 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         // noup: who was marked down stays down.
         await OkAsync("osd", "set", "noup");
         await OkAsync("osd", "down", "1");
-        await HoldsAsync("osd.1 stays down", TimeSpan.FromSeconds(2), 1, osd => !osd.GetProperty("up").GetBoolean());
+        await HoldsAsync("osd.1 stays down", TimeSpan.FromSeconds(2), 1, osd => !osd.Up);
         await OkAsync("osd", "unset", "noup");
         await cluster.WaitHealthyAsync();
 
         // nodown: what is dead counts as up.
         await OkAsync("osd", "set", "nodown");
         await cluster.KillAsync("osd.2");
-        await HoldsAsync("osd.2 counts as up", TimeSpan.FromSeconds(2), 2, osd => osd.GetProperty("up").GetBoolean());
+        await HoldsAsync("osd.2 counts as up", TimeSpan.FromSeconds(2), 2, osd => osd.Up);
         await OkAsync("osd", "unset", "nodown");
-        await OsdAsync(2, "is down", osd => !osd.GetProperty("up").GetBoolean());
+        await OsdAsync(2, "is down", osd => !osd.Up);
 
         // noout against an interval that has passed; the setting is in effect at once.
         await OkAsync("osd", "set", "noout");
         await OkAsync("config", "set", "mon", "mon_osd_down_out_interval", "1");
-        await HoldsAsync("osd.2 stays in", TimeSpan.FromSeconds(3), 2, osd => osd.GetProperty("in").GetBoolean());
+        await HoldsAsync("osd.2 stays in", TimeSpan.FromSeconds(3), 2, osd => osd.In);
         await OkAsync("osd", "unset", "noout");
-        await OsdAsync(2, "is out", osd => !osd.GetProperty("in").GetBoolean());
+        await OsdAsync(2, "is out", osd => !osd.In);
         await OkAsync("config", "rm", "mon", "mon_osd_down_out_interval");
 
         // norecover: a copy that is behind stays behind.
         await OkAsync("osd", "set", "norecover");
         await OkAsync("object", "put", "paused", _file, "--pool", "volumes");
         await cluster.StartAsync("osd.2");
-        await OsdAsync(2, "is up and in", osd =>
-            osd.GetProperty("up").GetBoolean() && osd.GetProperty("in").GetBoolean()
-        );
+        await OsdAsync(2, "is up and in", osd => osd.Up && osd.In);
         Stopwatch watch = Stopwatch.StartNew();
         while (watch.Elapsed < TimeSpan.FromSeconds(2))
         {
@@ -293,7 +292,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
             Path.Combine(cluster.Data, "osd.1")
         );
         await cluster.StartAsync("osd.1");
-        await OsdAsync(1, "is up", osd => osd.GetProperty("up").GetBoolean());
+        await OsdAsync(1, "is up", osd => osd.Up);
         return check.ExitCode;
     }
 
@@ -329,20 +328,17 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
             .GetString()!;
     }
 
-    private Task OsdAsync(int osd, string what, Func<JsonElement, bool> holds) =>
-        cluster.WaitAsync($"osd.{osd} {what}", async () =>
-        {
-            using JsonDocument dump = await cluster.JsonAsync("osd", "dump");
-            return holds(dump.RootElement.GetProperty("osds")[osd]);
-        });
+    private Task OsdAsync(int osd, string what, Func<OsdInfo, bool> holds) =>
+        cluster.WaitAsync($"osd.{osd} {what}", async () => holds(await cluster.OsdAsync(osd)));
 
     // Something that must not happen is looked for again and again for a while.
-    private async Task HoldsAsync(string what, TimeSpan time, int osd, Func<JsonElement, bool> holds)
+    private async Task HoldsAsync(string what, TimeSpan time, int osd, Func<OsdInfo, bool> holds)
     {
         for (Stopwatch watch = Stopwatch.StartNew(); watch.Elapsed < time; )
         {
-            using JsonDocument dump = await cluster.JsonAsync("osd", "dump");
-            Assert.True(holds(dump.RootElement.GetProperty("osds")[osd]), what);
+            long asked = Stopwatch.GetTimestamp();
+            Assert.True(holds(await cluster.OsdAsync(osd)), what);
+            await ClusterFixture.PauseAfterAsync(asked);
         }
     }
 }

@@ -158,11 +158,7 @@ public sealed class OperatorTests(ClusterFixture cluster)
     {
         await cluster.WholeAsync();
         await cluster.StopAsync("osd.2");
-        await cluster.WaitAsync("osd.2 is down", async () =>
-        {
-            using JsonDocument dump = await cluster.JsonAsync("osd", "dump");
-            return !dump.RootElement.GetProperty("osds")[2].GetProperty("up").GetBoolean();
-        });
+        await cluster.WaitAsync("osd.2 is down", async () => !(await cluster.OsdAsync(2)).Up);
         await RefusedAsync("gives up every write that only it holds", "osd", "lost", "2");
         await RefusedAsync("would be lost for good", "osd", "purge", "2");
         await OkAsync("osd", "lost", "2", Sure);
@@ -173,11 +169,8 @@ public sealed class OperatorTests(ClusterFixture cluster)
         string alive = dead == "mon.a" ? "b" : "a";
         await cluster.KillAsync(dead);
         await cluster.WaitAsync("two monitors in the quorum", async () =>
-        {
-            using JsonDocument status = await cluster.JsonAsync("mon", "status");
-            return status.RootElement.GetProperty("leader").GetString() is { Length: > 0 }
-                && status.RootElement.GetProperty("quorum").GetArrayLength() == 2;
-        });
+            await cluster.Admin.MonStatusAsync(new()) is { Leader.Length: > 0, Quorum.Count: 2 }
+        );
         await RefusedAsync("no majority", "mon", "rm", alive);
         await cluster.StartAsync(dead);
         await cluster.WaitHealthyAsync();

@@ -117,14 +117,9 @@ public sealed class ReplaceDiskTests(ClusterFixture cluster)
     private static async Task StopAsync(OwnCluster own, string osd)
     {
         await own.OkAsync("daemon", "stop", $"osd.{osd}");
-        await own.WaitAsync($"osd.{osd} is down", async () =>
-        {
-            using JsonDocument dump = await own.JsonAsync("osd", "dump");
-            return dump
-                .RootElement.GetProperty("osds")
-                .EnumerateArray()
-                .Any(entry => entry.GetProperty("id").GetRawText() == osd && !entry.GetProperty("up").GetBoolean());
-        });
+        await own.WaitAsync($"osd.{osd} is down", async admin =>
+            (await admin.OsdDumpAsync(new())).Osds.Any(entry => $"{entry.Id}" == osd && !entry.Up)
+        );
     }
 
     private static Task HealthAsync(OwnCluster own, string text, string without = "HEALTH_ERR") =>

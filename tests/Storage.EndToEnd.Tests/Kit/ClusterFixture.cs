@@ -3,6 +3,8 @@ using System.Net.Sockets;
 using System.Text.Json;
 using Amazon.Runtime;
 using Amazon.S3;
+using Storage.Hosting.Configuration;
+using Storage.Rpc.Admin;
 using Storage.Tests.Kit.Tools;
 
 namespace Storage.EndToEnd.Tests.Kit;
@@ -22,6 +24,9 @@ public sealed class ClusterFixture : IAsyncLifetime
 
     /// <summary>The first of 99 ports that no other run of these tests takes.</summary>
     public int PortBase => PortBlock.FirstOf(s_claim);
+
+    /// <summary>For waits and preparations. A command would start a process, and take the cores from the daemons.</summary>
+    public AdminClient Admin { get; private set; } = null!;
 
     /// <summary>URI of the gateway, without an export's name.</summary>
     public string Nbd { get; private set; } = "";
@@ -48,6 +53,7 @@ public sealed class ClusterFixture : IAsyncLifetime
         Directory.CreateDirectory(Folder);
         (await Tool.BuildAsync(Path.Combine(Root, "cluster/build"))).Expect();
         await UpAsync();
+        Admin = ClusterFile.Find(Data).ConnectAdmin();
         using JsonDocument endpoints = await JsonAsync("endpoints");
         Nbd = endpoints.RootElement.GetProperty("nbd").GetString()!;
         S3 = endpoints.RootElement.GetProperty("s3").GetString()!;
@@ -57,6 +63,7 @@ public sealed class ClusterFixture : IAsyncLifetime
 
     public async Task DisposeAsync()
     {
+        Admin?.Dispose();
         await Tool.RunAsync(Path.Combine(Root, "cluster/down"), "--data", Data);
         if (Environment.GetEnvironmentVariable("STORAGE_KEEP") is null)
         {
@@ -129,8 +136,7 @@ public sealed class ClusterFixture : IAsyncLifetime
         await WaitAsync("nothing but repairs that were cleared", async () =>
         {
             (await StorageAsync("osd", "clear-errors", "0", "1", "2")).Expect();
-            using JsonDocument health = await JsonAsync("status");
-            return health.RootElement.GetProperty("health").GetString() == "HEALTH_OK";
+            return (await Admin.StatusAsync(new())).Health == HealthStatus.Ok;
         });
         await WaitHealthyAsync();
     }
@@ -148,37 +154,25 @@ public sealed class ClusterFixture : IAsyncLifetime
         }
     }
 
-    private async Task<int> CountUnscrubbedAsync(long sinceUnixMilliseconds)
-    {
-        using JsonDocument place = await JsonAsync("pg", "ls");
-        return place
-            .RootElement.GetProperty("pgs")
-            .EnumerateArray()
-            .Count(pg =>
-                long.Parse(
-                    pg.GetProperty("last_deep_scrub_unix_ms").ToString(),
-                    System.Globalization.CultureInfo.InvariantCulture
-                ) < sinceUnixMilliseconds
-                || pg.GetProperty("state").GetString()!.Contains("inconsistent", StringComparison.Ordinal)
-            );
-    }
+    private async Task<int> CountUnscrubbedAsync(long sinceUnixMilliseconds) =>
+        (await Admin.PgListAsync(new())).Pgs.Count(pg =>
+            pg.LastDeepScrubUnixMs < sinceUnixMilliseconds
+            || pg.State.Contains("inconsistent", StringComparison.Ordinal)
+        );
 
     /// <summary>Waits until all PGs are active+clean and the health is good.</summary>
-    public Task WaitHealthyAsync() => WaitAsync("HEALTH_OK", async () =>
-        {
-            using JsonDocument status = await JsonAsync("status");
-            ulong clean = 0;
-            foreach (JsonElement state in status.RootElement.GetProperty("pg_states").EnumerateArray())
-            {
-                clean +=
-                    state.GetProperty("state").GetString() == "active+clean"
-                        ? state.GetProperty("count").GetUInt64()
-                        : 0;
-            }
+    public Task WaitHealthyAsync() =>
+        WaitAsync("HEALTH_OK", async () =>
+            await Admin.StatusAsync(new()) is { Health: HealthStatus.Ok } status
+            && status.PgStates.Where(pgs => pgs.State == "active+clean").Sum(pgs => (long)pgs.Count) == (long)status.Pgs
+        );
 
-            return status.RootElement.GetProperty("health").GetString() == "HEALTH_OK"
-                && clean == status.RootElement.GetProperty("pgs").GetUInt64();
-        });
+    /// <summary>Waits until health has a check.</summary>
+    public Task WaitForCheckAsync(string code) =>
+        WaitAsync(code, async () => (await Admin.StatusAsync(new())).Checks.Any(check => check.Code == code));
+
+    /// <summary>An OSD as the map has it.</summary>
+    public async Task<OsdInfo> OsdAsync(int id) => (await Admin.OsdDumpAsync(new())).Osds.Single(osd => osd.Id == id);
 
     /// <summary>Waits for a condition.</summary>
     public async Task WaitAsync(string what, Func<Task<bool>> condition)
@@ -221,21 +215,11 @@ public sealed class ClusterFixture : IAsyncLifetime
     /// <summary>The OSD that leads most PGs of the volumes' pool that hold data.</summary>
     public async Task<string> PrimaryOsdAsync()
     {
-        using JsonDocument list = await JsonAsync("pg", "ls", "--pool", "volumes");
-        return "osd."
-            + list.RootElement.GetProperty("pgs")
-                .EnumerateArray()
-                .Where(pg => pg.GetProperty("objects").GetUInt64() > 0)
-                .GroupBy(pg => pg.GetProperty("primary").GetInt32())
-                .MaxBy(group => group.Count())!
-                .Key;
+        PgListReply list = await Admin.PgListAsync(new() { Pool = "volumes" });
+        return $"osd.{list.Pgs.Where(pg => pg.Objects > 0).CountBy(pg => pg.Primary).MaxBy(one => one.Value).Key}";
     }
 
-    public async Task<string> LeaderAsync()
-    {
-        using JsonDocument status = await JsonAsync("mon", "status");
-        return "mon." + status.RootElement.GetProperty("leader").GetString();
-    }
+    public async Task<string> LeaderAsync() => $"mon.{(await Admin.MonStatusAsync(new())).Leader}";
 
     /// <summary>Creates a volume of its own for a test.</summary>
     public async Task<string> VolumeAsync(string size)

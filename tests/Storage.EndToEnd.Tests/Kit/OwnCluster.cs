@@ -1,5 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
+using Storage.Hosting.Configuration;
+using Storage.Rpc.Admin;
 
 namespace Storage.EndToEnd.Tests.Kit;
 
@@ -79,6 +81,13 @@ public sealed class OwnCluster : IAsyncDisposable
     public Task<Tool.Result> PlainAsync(params string[] arguments) => _shared.PlainAsync(arguments);
 
     public Task WaitAsync(string what, Func<Task<bool>> condition) => _shared.WaitAsync(what, condition);
+
+    /// <summary>Waits for what the monitors can tell, without starting a command for each look.</summary>
+    public async Task WaitAsync(string what, Func<AdminClient, Task<bool>> condition)
+    {
+        using AdminClient admin = ClusterFile.Find(Data).ConnectAdmin();
+        await WaitAsync(what, () => condition(admin));
+    }
 
     public async ValueTask DisposeAsync()
     {
