@@ -27,6 +27,9 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     private GatewayReport _report = self;
     private ILoopTimer? _timer;
 
+    /// <summary>Is asked for <see cref="GatewayReport.DroppedClients"/> before each report.</summary>
+    public Func<string> DroppedClients { get; set; } = static () => "";
+
     private bool IsExpected =>
         client.Map is { } map && GatewayRecord.Find(map, _report.Name) is { State: not GatewayState.Stopped };
 
@@ -87,7 +90,7 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
         }
 
         _body.Clear();
-        _report.Encode(_body);
+        (_report with { DroppedClients = DroppedClients() }).Encode(_body);
         link.SendAsPing(MessageType.GatewayReport, _body.WrittenSpan);
         if (hasBadLinks && level >= FormatLevel.SickDisks)
         {

@@ -29,6 +29,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     private static readonly TimeSpan s_lastWrites = TimeSpan.FromSeconds(3);
 
     private readonly ConcurrentBag<NbdGuard> _callGuards = [];
+    private readonly DroppedClients _dropped = new(TimeProvider.System);
     private FaultSocket? _faults;
     private DaemonWeb? _web;
     private GatewayApi? _api;
@@ -83,6 +84,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
                 _chores.Start();
                 _server.LoginRefused += (who, remote, why) =>
                     context.Audit.AddRefusedLogin("nbd", who, Rpc.Admin.AuditText.AddressOf(remote), why);
+                _server.ProtocolViolated += _dropped.Add;
                 _server.ConnectionFailed += (remote, problem) =>
                     context.WarnOfConnection(remote is null ? $"{problem}" : $"connection from {remote}: {problem}");
             })
@@ -157,13 +159,14 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
 
     private void Announce(PortalPlan? plan, string name, GatewayBeacon beacon)
     {
+        beacon.DroppedClients = _dropped.Describe;
         if (plan is null)
         {
             _vhost?.AnnounceProblemTo(beacon.Announce);
         }
         else
         {
-            _portals = new PortalKeeper(context, _session!, _core!, plan, name, beacon, _vhost, () =>
+            _portals = new PortalKeeper(context, _session!, _core!, plan, name, beacon, _vhost, _dropped, () =>
                 _shares = new(
                     context,
                     _session!,
@@ -171,7 +174,8 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
                     _server!,
                     _guard!,
                     AddressRules.Parse(file.Listen),
-                    name
+                    name,
+                    _dropped
                 )
             );
         }
@@ -191,7 +195,12 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             : new VhostServer(
                 _session!.Thread.Loop,
                 _core!,
-                new(Path.GetFullPath(folder)) { HostNames = MachineNames.Of(context), Warn = context.WarnOfConnection }
+                new(Path.GetFullPath(folder))
+                {
+                    HostNames = MachineNames.Of(context),
+                    Warn = context.WarnOfConnection,
+                    ProtocolViolated = _dropped.Add,
+                }
             );
     }
 
@@ -252,6 +261,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     {
         await _session!.WriteMetricsAsync(page);
         _api?.WriteMetrics(page);
+        _dropped.WriteMetrics(page);
         await _loops!.WriteMetricsAsync(page);
         await _server!.WriteMetricsAsync(page);
         await (_vhost?.WriteMetricsAsync(page) ?? Task.CompletedTask);

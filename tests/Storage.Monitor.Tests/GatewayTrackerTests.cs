@@ -229,13 +229,39 @@ public sealed class GatewayTrackerTests
         Assert.Equal((GatewayState.Up, 0, null), (Record!.State, Record.PortalId, Record.Portals));
     }
 
-    [Fact]
-    public void DamagedReportsAreRefusedOrHarmless()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void DroppedClientsMakeNoEpochAndAreToldOnlyWhileTheGatewayReportsThem(bool hasPortals)
+    {
+        GatewayReport quiet = hasPortals ? WithPortals(1) : s_nbd;
+        GatewayReport dropping = quiet with { DroppedClients = new string('x', 1000) };
+        var writer = new WireWriter();
+        dropping.Encode(writer);
+        Assert.Equal(dropping, GatewayReport.Decode(writer.WrittenSpan));
+
+        Assert.Null(Send(quiet));
+        _core.Pass(1);
+        Epoch before = _core.Map.Epoch;
+        Assert.Null(Send(dropping));
+        _core.Pass(1);
+        Assert.Equal([$"{quiet.Name}: {dropping.DroppedClients}"], _core.Leader.Gateways.ListDroppedClients());
+        Assert.Equal(before, _core.Map.Epoch);
+        Assert.Null(Send(quiet));
+        Assert.Empty(_core.Leader.Gateways.ListDroppedClients());
+        Assert.Null(Send(dropping));
+        _core.Pass(7);
+        Assert.Empty(_core.Leader.Gateways.ListDroppedClients());
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("a client")]
+    public void DamagedReportsAreRefusedOrHarmless(string dropped)
     {
         var writer = new WireWriter();
-        (s_nbd with { Portals = new("10.0.0.1:3260", "[::1]:4420", "", "no room") { Contended = "p/a" } }).Encode(
-            writer
-        );
+        GatewayPortals portals = new("10.0.0.1:3260", "[::1]:4420", "", "no room") { Contended = "p/a" };
+        (s_nbd with { Portals = portals, DroppedClients = dropped }).Encode(writer);
         var random = new Random(5);
         int taken = 0;
         for (int round = 0; round < 3000; round++)
@@ -259,7 +285,7 @@ public sealed class GatewayTrackerTests
             };
             Assert.Equal(record, GatewayRecord.Decode(record.Name, record.Encode()));
             Assert.DoesNotContain(
-                report.Name + report.Host + report.Address + report.Build + report.Portals,
+                report.Name + report.Host + report.Address + report.Build + report.Portals + report.DroppedClients,
                 char.IsControl
             );
         }

@@ -34,6 +34,7 @@ public sealed class HealthTests
             { "NETWORK_INSECURE", "nbd on a serves plain text" },
             { "GATEWAY_DOWN", "s3.a:80 on a (10.0.0.1:80) is down since" },
             { "PORTAL_UNAVAILABLE", "nbd.a:10809: port 3260 is taken" },
+            { "CLIENT_DROPPED", "nbd.a:10809: NBD client at 10.0.0.9 was dropped 3 times" },
             { "SHARE_DAMAGED", "nbd.a:10809: team: a page is damaged" },
             { "SHARE_UNSERVED", "nbd.a:10809: team: port 2049 is taken" },
             { "PATHS_CONTENDED", "nbd.a:10809 keeps handing over the lock of p/vm1, p/vm2" },
@@ -455,6 +456,18 @@ public sealed class HealthTests
                     _core.Now
                 );
                 _core.Pass(1, 0, 1, 2);
+                break;
+            case "CLIENT_DROPPED":
+                _core.Leader.Gateways.Handle(
+                    new("nbd.a:10809", "a", "10.0.0.1:10809", "")
+                    {
+                        DroppedClients = "NBD client at 10.0.0.9 was dropped 3 times (no request magic)",
+                    },
+                    1,
+                    Principal.Anybody,
+                    _core.Now
+                );
+                _quorum = _quorum with { DroppedClients = _core.Leader.Gateways.ListDroppedClients() };
                 break;
             case "GATEWAY_DOWN":
                 _core.Leader.Gateways.Handle(new("s3.a:80", "a", "10.0.0.1:80", ""), 1, Principal.Anybody, _core.Now);

@@ -63,6 +63,9 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
     /// <summary>Nothing more is read.</summary>
     public bool IsEnding => _isEnding;
 
+    /// <summary>The InitiatorName; empty until the host has sent it.</summary>
+    public string HostName { get; set; } = "";
+
     /// <summary>The ISID and the TSIH.</summary>
     public ulong SessionId { get; set; }
 
@@ -209,13 +212,13 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
     }
 
     /// <summary>The last response of the login has been sent.</summary>
-    public void EnterFullFeaturePhase(string hostName, SessionParameters agreed)
+    public void EnterFullFeaturePhase(SessionParameters agreed)
     {
         _login = null;
         _deadline!.Cancel();
         _reader.Apply(agreed);
         _writer.Parameters = agreed;
-        _text = new TextExchange(_server.Targets, _writer, hostName, _session?.Target);
+        _text = new TextExchange(_server.Targets, _writer, HostName, _session?.Target);
         if (_session is not null)
         {
             _tasks = new TaskSet(_server, this, _session, _stream, _writer, _window);
@@ -255,6 +258,7 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
     {
         if (failure is IscsiProtocolException)
         {
+            ReportViolation(failure.Message);
             Fail(failure.Message);
             return;
         }
@@ -265,6 +269,16 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
         }
 
         Abandon();
+    }
+
+    /// <summary>The connection ends because the host has broken the protocol. That counts only if it has said who it
+    /// is: any bytes may pass for a PDU's header.</summary>
+    public void ReportViolation(string problem)
+    {
+        if (HostName.Length > 0 && !_isEnding)
+        {
+            _server.ReportViolation($"{HostName} {ProtocolViolation.PlaceOf(Remote)}", problem);
+        }
     }
 
     /// <summary>Lets work go on in the background, and contains its exceptions.</summary>

@@ -44,6 +44,9 @@ public sealed class IscsiServer : IDisposable
     /// <summary>Told why a connection has ended, when that was not in good order; on its loop.</summary>
     public event Action<EndPoint?, string>? ConnectionFailed;
 
+    /// <summary>Told of each connection that ends because its client broke the protocol; on any loop.</summary>
+    public event Action<ProtocolViolation>? ProtocolViolated;
+
     /// <summary>Told of each client that is not let in: whom it claims to be, where it is, and why.</summary>
     public event Action<string, EndPoint?, string>? LoginRefused;
 
@@ -123,6 +126,9 @@ public sealed class IscsiServer : IDisposable
             Interlocked.Add(ref _first._unsolicitedBytes, bytes);
         }
     }
+
+    internal void ReportViolation(string client, string reason) =>
+        _first.ProtocolViolated?.Invoke(new("iSCSI", client, reason));
 
     internal void ReportRefusal(string who, EndPoint? remote, string why) =>
         _first.LoginRefused?.Invoke(who, remote, why);

@@ -92,7 +92,7 @@ internal sealed partial class NbdConnection
 
         if (BinaryPrimitives.ReadUInt64BigEndian(data) != OptionMagic)
         {
-            Fail("no option magic where one belongs");
+            FailForViolation("no option magic where one belongs");
             return data.Length;
         }
 
@@ -135,7 +135,7 @@ internal sealed partial class NbdConnection
                 ReceiveInfo(option, content);
                 break;
             case NbdOption.ExportName:
-                Fail("this option cannot be used with extended headers");
+                FailForViolation("NBD_OPT_EXPORT_NAME cannot be used with extended headers");
                 break;
             case NbdOption.ExtendedHeaders when length == 0:
                 _structured = _extended = true;
@@ -172,7 +172,7 @@ internal sealed partial class NbdConnection
     {
         if (length > LongestPayload || option == NbdOption.ExportName)
         {
-            Fail($"option {option} of {length} bytes; the limit is {LongestOption}");
+            FailForViolation($"option {option} of {length} bytes; the limit is {LongestOption}");
             return available;
         }
 

@@ -74,7 +74,7 @@ internal sealed partial class NbdConnection
 
         if (BinaryPrimitives.ReadUInt32BigEndian(data) != (_extended ? ExtendedRequestMagic : RequestMagic))
         {
-            Fail("no request magic where one belongs");
+            FailForViolation("no request magic where one belongs");
             return data.Length;
         }
 
@@ -100,7 +100,7 @@ internal sealed partial class NbdConnection
         if (HasPayload(request) && request.Length > LongestPayload)
         {
             _free.Push(request);
-            Fail($"a request with {request.Length} bytes of data; the limit is {LongestPayload}");
+            FailForViolation($"a request with {request.Length} bytes of data; the limit is {LongestPayload}");
             return data.Length;
         }
 

@@ -162,7 +162,7 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
         Abandon();
     }
 
-    /// <summary>The client broke the protocol, or is not to be served: only its own connection ends.</summary>
+    /// <summary>The client is not to be served: only its own connection ends.</summary>
     public void Fail(string problem)
     {
         if (!_closed)
@@ -171,6 +171,14 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
             _phase = Phase.Ending;
             _socket.Close();
         }
+    }
+
+    /// <summary>Ends the connection of a client that speaks NBD, but has broken its rules.</summary>
+    private void FailForViolation(string problem)
+    {
+        string place = ProtocolViolation.PlaceOf(_remote);
+        _server.ReportViolation(_session is null ? place : $"of {_session.Info.Name} {place}", problem);
+        Fail(problem);
     }
 
     private void LimitHandshake(TimeSpan spent) =>

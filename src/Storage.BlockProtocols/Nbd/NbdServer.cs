@@ -88,6 +88,9 @@ public sealed class NbdServer : IDisposable
     /// <summary>Told why a connection ended, when it was not in good order; on the connection's loop.</summary>
     public event Action<EndPoint?, string>? ConnectionFailed;
 
+    /// <summary>Told of each connection that ends because its client broke the protocol; on any loop.</summary>
+    public event Action<ProtocolViolation>? ProtocolViolated;
+
     /// <summary>Told of each client that is not let in: whom it claims to be, where it is, and why.</summary>
     public event Action<string, EndPoint?, string>? LoginRefused;
 
@@ -245,6 +248,9 @@ public sealed class NbdServer : IDisposable
         Failures++;
         Report(null, $"{what} has failed, and its clients are disconnected: {failure}");
     }
+
+    internal void ReportViolation(string client, string reason) =>
+        (_first ?? this).ProtocolViolated?.Invoke(new("NBD", client, reason));
 
     internal void ReportRefusal(string who, EndPoint? remote, string why) =>
         (_first ?? this).LoginRefused?.Invoke(who, remote, why);

@@ -44,6 +44,9 @@ public sealed class NvmeServer : IDisposable
     /// <summary>Told why a connection was refused or has ended, when it was not in good order.</summary>
     public event Action<EndPoint?, string>? ConnectionFailed;
 
+    /// <summary>Told of each connection that ends because its client broke the protocol; on any loop.</summary>
+    public event Action<ProtocolViolation>? ProtocolViolated;
+
     /// <summary>Told of each client that is not let in: whom it claims to be, where it is, and why.</summary>
     public event Action<string, EndPoint?, string>? LoginRefused;
 
@@ -118,6 +121,9 @@ public sealed class NvmeServer : IDisposable
     internal NvmeServer On(GatewayLoop loop) => _loops.On(loop);
 
     internal void Remove(NvmeConnection connection) => _connections.Remove(connection);
+
+    internal void ReportViolation(string client, string reason) =>
+        _first.ProtocolViolated?.Invoke(new("NVMe/TCP", client, reason));
 
     internal void ReportRefusal(string who, EndPoint? remote, string why) =>
         _first.LoginRefused?.Invoke(who, remote, why);

@@ -20,6 +20,7 @@ internal sealed class VhostConnection : IDisposable
     private const int MostRetiredRegions = 16;
 
     private readonly VhostLoop _home;
+    private readonly VhostExport _export;
     private readonly DescriptorSocket _socket;
     private readonly VirtioDisk _disk;
     private DescriptorSocket? _toHypervisor;
@@ -31,7 +32,7 @@ internal sealed class VhostConnection : IDisposable
 
     public VhostConnection(VhostLoop home, VhostExport export, SafeFileHandle socket)
     {
-        (_home, _socket) = (home, new DescriptorSocket(home.Loop, socket));
+        (_home, _export, _socket) = (home, export, new DescriptorSocket(home.Loop, socket));
         var guest = Initiator.At(new LocalClient(_socket.PeerProcess), home.Options.HostNames);
         _disk = new VirtioDisk(home, export, guest);
         _disk.Volume.Changed += TellOfSize;
@@ -85,13 +86,18 @@ internal sealed class VhostConnection : IDisposable
     {
         if (!rule)
         {
-            throw new IOException(otherwise);
+            throw new VhostProtocolException(otherwise);
         }
     }
 
     private void Fail(Exception failure)
     {
         _home.Failures += failure is IOException ? 0 : 1;
+        if (failure is VhostProtocolException && !_isClosed)
+        {
+            _home.Options.ProtocolViolated(new("vhost-user", $"at the socket {_export.FileName}", failure.Message));
+        }
+
         _disk.Volume.Warn($"it is disconnected: {(failure is IOException ? failure.Message : failure)}");
         Dispose();
     }
@@ -195,7 +201,7 @@ internal sealed class VhostConnection : IDisposable
                 ApplyToQueue(message, QueueOf(message));
                 break;
             default:
-                throw new IOException($"request {message.Request} of vhost-user is not supported");
+                throw new VhostProtocolException($"request {message.Request} of vhost-user is not supported");
         }
     }
 
@@ -205,7 +211,7 @@ internal sealed class VhostConnection : IDisposable
         switch (message.Request)
         {
             case VhostRequest.SetVringNum or VhostRequest.SetVringBase when queue.IsStarted:
-                throw new IOException($"{message.Request} came for a queue that runs");
+                throw new VhostProtocolException($"{message.Request} came for a queue that runs");
             case VhostRequest.SetVringNum:
                 Require(
                     BitOperations.IsPow2(value) && value <= SplitRing.LargestSize,
@@ -333,10 +339,12 @@ internal sealed class VhostConnection : IDisposable
 
     private void Reply(VhostMessage message, ulong value) => Reply(message, BitConverter.GetBytes(value));
 
-    private void Reply(VhostMessage message, byte[] body, params ReadOnlySpan<SafeFileHandle> descriptors) =>
-        Require(
-            _isClosed
-                || _socket.TrySend(VhostMessage.Encode((uint)message.Request, VhostMessage.IsReply, body), descriptors),
-            "it does not take its answers"
-        );
+    private void Reply(VhostMessage message, byte[] body, params ReadOnlySpan<SafeFileHandle> descriptors)
+    {
+        byte[] reply = VhostMessage.Encode((uint)message.Request, VhostMessage.IsReply, body);
+        if (!_isClosed && !_socket.TrySend(reply, descriptors))
+        {
+            throw new IOException("it does not take its answers");
+        }
+    }
 }

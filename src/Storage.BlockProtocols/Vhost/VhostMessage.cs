@@ -4,8 +4,11 @@ using Storage.Reactor.Descriptors;
 
 namespace Storage.Vhost;
 
+/// <summary>The hypervisor has sent what vhost-user, or this server, does not allow.</summary>
+internal sealed class VhostProtocolException(string message) : IOException(message);
+
 /// <summary>A message of the vhost-user protocol: u32 request, u32 flags, u32 length, that many bytes, and perhaps
-/// descriptors. Its members throw an <see cref="IOException"/> for what it lacks.</summary>
+/// descriptors. Its members throw a <see cref="VhostProtocolException"/> for what it lacks.</summary>
 internal sealed class VhostMessage : IDisposable
 {
     public const uint Version = 1,
@@ -63,7 +66,8 @@ internal sealed class VhostMessage : IDisposable
     /// <summary>Gives the next descriptor to the caller.</summary>
     public SafeFileHandle TakeDescriptor()
     {
-        SafeFileHandle first = _descriptors.FirstOrDefault() ?? throw new IOException($"{Request} lacks a descriptor");
+        SafeFileHandle first = _descriptors.FirstOrDefault()
+            ?? throw new VhostProtocolException($"{Request} lacks a descriptor");
         _descriptors.RemoveAt(0);
         return first;
     }
@@ -86,13 +90,13 @@ internal sealed class VhostMessage : IDisposable
         return _body =
             (flags & 3) == Version && length <= LongestBody
                 ? new byte[length]
-                : throw new IOException("the client does not speak version 1 of vhost-user");
+                : throw new VhostProtocolException("the client does not speak version 1 of vhost-user");
     }
 
     private ReadOnlySpan<byte> Field(int offset, int length) =>
         offset + length <= _body.Length
             ? _body.AsSpan(offset, length)
-            : throw new IOException($"{Request} is too short with {_body.Length} bytes");
+            : throw new VhostProtocolException($"{Request} is too short with {_body.Length} bytes");
 }
 
 /// <summary>The requests of a hypervisor that are served; the specification puts VHOST_USER_ before each.</summary>

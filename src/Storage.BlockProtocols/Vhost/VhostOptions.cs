@@ -1,3 +1,5 @@
+using Storage.Gateway;
+
 namespace Storage.Vhost;
 
 /// <summary>Settings of a <see cref="VhostServer"/>.</summary>
@@ -20,6 +22,9 @@ public sealed record VhostOptions(string Folder)
 
     /// <summary>Takes what deserves a warning in the log; called on any loop, as often as guests cause it.</summary>
     public Action<string> Warn { get; init; } = static _ => { };
+
+    /// <summary>Is told of each connection that ends because its hypervisor broke the protocol; on any loop.</summary>
+    public Action<ProtocolViolation> ProtocolViolated { get; init; } = static _ => { };
 
     /// <summary>How often a guest's requests make the gateway look for hypervisors that share the volume.</summary>
     internal TimeSpan LookForOthers { get; init; } = TimeSpan.FromSeconds(5);

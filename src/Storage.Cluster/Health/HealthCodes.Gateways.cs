@@ -35,6 +35,20 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode ClientDropped { get; } =
+        s_gateways.Warning(
+            "CLIENT_DROPPED",
+            """
+            A block gateway has ended three or more connections of one client, because the client broke the rules of
+            NBD, iSCSI, NVMe/TCP, vhost-user or NFS. Such a client usually connects again and again, and its disk hangs.
+            """,
+            """
+            The details name the client and the reason. Hold the client's version and options against the
+            [tested ones](compatibility.md#clients). If a digest is wrong, check the network. If the client works with
+            other servers, report the reason as a bug. The warning ends five minutes after the last such connection.
+            """
+        );
+
     public static HealthCode ShareDamaged { get; } =
         s_gateways.Error(
             "SHARE_DAMAGED",

@@ -22,6 +22,7 @@ internal sealed class PortalKeeper : IDisposable
     private readonly PortalPlan _plan;
     private readonly GatewayBeacon _beacon;
     private readonly VhostServer? _vhost;
+    private readonly DroppedClients _dropped;
     private readonly MapPortals _portals = new();
     private readonly TargetGateway _targets;
     private readonly string _name;
@@ -43,10 +44,12 @@ internal sealed class PortalKeeper : IDisposable
         string name,
         GatewayBeacon beacon,
         VhostServer? vhost,
+        DroppedClients dropped,
         Func<ShareKeeper> serveShares
     )
     {
         (_context, _session, _plan, _name, _beacon, _vhost) = (context, session, plan, name, beacon, vhost);
+        _dropped = dropped;
         _openerName = core.Options.Name;
         _targets = new TargetGateway(core, new StoredTargetDirectory(core.Store, context.Warn), _portals);
         if (core.Options.ClientIdentity?.RightsIn(session.Inner.Map!) is { IsOperator: false })
@@ -116,7 +119,7 @@ internal sealed class PortalKeeper : IDisposable
             _servers?.Dispose();
             _own = own with { Portals = null };
             _portals.Update(gateways, own with { Portals = _plan.Announced });
-            _servers = new TargetServers(_context, Loop, _targets, _plan);
+            _servers = new TargetServers(_context, Loop, _targets, _plan, _dropped);
         }
 
         if (_own is null)

@@ -30,7 +30,8 @@ internal sealed class ShareKeeper
         NbdServer nbd,
         NbdGuard guard,
         NodeAddress address,
-        string name
+        string name,
+        DroppedClients dropped
     )
     {
         (_context, _session, _guard, _name) = (context, session, guard, name);
@@ -40,6 +41,7 @@ internal sealed class ShareKeeper
             {
                 ConnectionFailed = (host, problem) =>
                     context.WarnOfConnection($"NFS connection from {host}: {problem}"),
+                ProtocolViolated = dropped.Add,
                 Refused = (host, why) => context.Audit.AddRefusedLogin("nfs", "", host, why),
             }
         );

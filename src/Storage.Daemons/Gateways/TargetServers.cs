@@ -20,13 +20,20 @@ internal sealed class TargetServers : IDisposable
     private readonly PortalListener? _nvmePort;
     private readonly PortalListener? _discoveryPort;
 
-    public TargetServers(DaemonContext context, ReactorLoop loop, ITargetProvider targets, PortalPlan plan)
+    public TargetServers(
+        DaemonContext context,
+        ReactorLoop loop,
+        ITargetProvider targets,
+        PortalPlan plan,
+        DroppedClients dropped
+    )
     {
         IReadOnlyList<string> hostNames = MachineNames.Of(context);
         if (plan.Iscsi is not null)
         {
             _iscsi = new IscsiServer(loop, targets, new IscsiOptions { HostNames = hostNames });
             _iscsi.ConnectionFailed += (remote, problem) => Warn(context, "iSCSI", remote, problem);
+            _iscsi.ProtocolViolated += dropped.Add;
             _iscsi.LoginRefused += (who, remote, why) =>
                 context.Audit.AddRefusedLogin("iscsi", who, AuditText.AddressOf(remote), why);
             _iscsiPort = new(context, "iSCSI", plan.Iscsi, endPoint => _iscsi.Listen(endPoint));
@@ -36,6 +43,7 @@ internal sealed class TargetServers : IDisposable
         {
             _nvme = new NvmeServer(loop, targets, new NvmeOptions { HostNames = hostNames });
             _nvme.ConnectionFailed += (remote, problem) => Warn(context, "NVMe/TCP", remote, problem);
+            _nvme.ProtocolViolated += dropped.Add;
             _nvme.LoginRefused += (who, remote, why) =>
                 context.Audit.AddRefusedLogin("nvme", who, AuditText.AddressOf(remote), why);
             _nvmePort = new(context, "NVMe/TCP", plan.Nvme, endPoint => _nvme.Listen(endPoint));

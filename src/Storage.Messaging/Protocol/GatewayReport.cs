@@ -5,7 +5,8 @@ namespace Storage.Messaging;
 
 /// <summary>Gateway → monitor: a sign of life, or the announcement that the gateway stops. Body: version u8, name,
 /// host, address, build, level u8, stopping (bool), and from a gateway with portals their five texts, and
-/// <see cref="GatewayPortals.LaterTexts"/>. A reader ignores what follows.</summary>
+/// <see cref="GatewayPortals.LaterTexts"/>. A gateway with <see cref="DroppedClients"/> writes all eight texts, also
+/// without portals, then its own text, and whether it has portals (bool). A reader ignores what follows.</summary>
 /// <param name="Name">See <see cref="GatewayRecord.Name"/>.</param>
 /// <param name="Host">The name of its machine.</param>
 /// <param name="Address">HOST:PORT where it listens.</param>
@@ -14,7 +15,10 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
 {
     private const byte FormatVersion = 1;
 
-    // Twelve texts, and room for later fields.
+    private const int PortalTexts = 8;
+    private const int LongestDroppedClients = 1000;
+
+    // Thirteen texts, and room for later fields.
     private const int LongestBody = 4096;
 
     /// <summary>The newest formats that its build reads.</summary>
@@ -25,6 +29,10 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
 
     /// <summary>Where it serves iSCSI and NVMe/TCP; null if it is not meant to serve either.</summary>
     public GatewayPortals? Portals { get; init; }
+
+    /// <summary>The clients that it keeps dropping for breaking their protocol, and why; empty for none. Monitors keep
+    /// 1000 characters, and only in memory: clients must not be able to make epochs.</summary>
+    public string DroppedClients { get; init; } = "";
 
     /// <summary>Writes the message.</summary>
     /// <param name="writer">Where to.</param>
@@ -37,17 +45,18 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
         writer.WriteString(Build);
         writer.WriteByte(Level);
         writer.WriteBoolean(IsStopping);
-        if (Portals is not null)
+        string[] texts = Portals is var (iscsi, nvme, discovery, problem)
+            ? [iscsi, nvme, discovery, problem, Portals.OpenerName, .. Portals.LaterTexts()]
+            : [];
+        for (int i = 0; i < (DroppedClients.Length > 0 ? PortalTexts : texts.Length); i++)
         {
-            writer.WriteString(Portals.Iscsi);
-            writer.WriteString(Portals.Nvme);
-            writer.WriteString(Portals.NvmeDiscovery);
-            writer.WriteString(Portals.Problem);
-            writer.WriteString(Portals.OpenerName);
-            foreach (string text in Portals.LaterTexts())
-            {
-                writer.WriteString(text);
-            }
+            writer.WriteString(texts.ElementAtOrDefault(i) ?? "");
+        }
+
+        if (DroppedClients.Length > 0)
+        {
+            writer.WriteString(DroppedClients);
+            writer.WriteBoolean(Portals is not null);
         }
     }
 
@@ -90,6 +99,15 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
                         UnservedShares = reader.Remaining == 0 ? "" : Printable(reader.ReadString()),
                     },
         };
+        if (reader.Remaining > 0)
+        {
+            report = report with
+            {
+                DroppedClients = Printable(reader.ReadString(), LongestDroppedClients),
+                Portals = reader.ReadBoolean() ? report.Portals : null,
+            };
+        }
+
         return GatewayRecord.IsName(report.Name)
             ? report
             : throw new MalformedDataException($"'{Printable(report.Name)}' is no name of a gateway");
@@ -114,6 +132,10 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
             }
             : null;
 
-    private static string Printable(string text) =>
-        string.Concat(text.Take(GatewayRecord.LongestText).Select(c => c is >= ' ' and <= '~' ? c : '?'));
+    /// <summary>Cuts a text, and turns all but printable ASCII into <c>?</c>.</summary>
+    /// <param name="text">Any text.</param>
+    /// <param name="longest">The most characters.</param>
+    /// <returns>A text that is safe in logs and terminals.</returns>
+    public static string Printable(string text, int longest = GatewayRecord.LongestText) =>
+        string.Concat(text.Take(longest).Select(c => c is >= ' ' and <= '~' ? c : '?'));
 }

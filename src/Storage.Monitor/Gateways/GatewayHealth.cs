@@ -6,7 +6,7 @@ namespace Storage.Monitor.Gateways;
 /// <summary>The health checks of NBD and S3 gateways.</summary>
 internal static class GatewayHealth
 {
-    public static void Judge(List<HealthFinding> findings, ClusterMap map)
+    public static void Judge(List<HealthFinding> findings, ClusterMap map, IReadOnlyList<string> dropping)
     {
         GatewayRecord[] all = [.. GatewayRecord.AllOf(map).Where(gateway => gateway.State != GatewayState.Stopped)];
         IEnumerable<string> summaries =
@@ -61,6 +61,15 @@ internal static class GatewayHealth
             contended,
             "repair the hosts' broken paths ('storage target show VOLUME' lists their sessions), and set each host to "
                 + "use only the optimized path (ALUA or ANA)"
+        );
+
+        HealthReport.Add(
+            findings,
+            HealthCodes.ClientDropped,
+            $"clients that break the protocol keep being dropped at {HealthReport.Plural(dropping.Count, "gateway")}",
+            [.. dropping],
+            "check the version and the options of the client that 'storage health --detail' names; if it works with "
+                + "other servers, report the reason as a bug"
         );
 
         string[] damaged = ListShares(all, portals => portals.DamagedShares);

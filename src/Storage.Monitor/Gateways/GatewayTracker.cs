@@ -157,6 +157,15 @@ internal sealed class GatewayTracker(MapLeader leader)
             .. _older.List(),
         ];
 
+    /// <summary>What the gateways that report now say of clients that they keep dropping, a line for each.</summary>
+    public string[] ListDroppedClients() =>
+        [
+            .. from name in _heard.Keys
+            let report = Fresh(name)?.Report
+            where report is { IsStopping: false, DroppedClients.Length: > 0 }
+            select $"{name}: {report.DroppedClients}",
+        ];
+
     private static bool MayServe(Principal sender, ClusterMap map) =>
         sender.RightsIn(map) is { } rights
         && (rights.IsOperator || map.VisiblePools.Any(pool => rights.In(pool) != Access.None));

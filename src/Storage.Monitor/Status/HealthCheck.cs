@@ -68,6 +68,9 @@ public sealed record QuorumView(
     /// <summary>See <see cref="MonitorDaemon.UncountedBuckets"/>.</summary>
     public UncountedBuckets UncountedBuckets { get; init; } = UncountedBuckets.None;
 
+    /// <summary>A line for each gateway that keeps dropping clients. Only the leader knows these.</summary>
+    public IReadOnlyList<string> DroppedClients { get; init; } = [];
+
     /// <summary>See <see cref="MonitorDaemon.Jobs"/>.</summary>
     public JobHealth Jobs { get; init; } = JobHealth.None;
 

@@ -62,6 +62,7 @@ internal sealed class QuorumStatus(
             IsOnInstalledNode = context.Options.IsOnInstalledNode,
             Mirrors = Mirrors,
             UncountedBuckets = UncountedBuckets,
+            DroppedClients = leads ? context.Leader.Gateways.ListDroppedClients() : [],
             Jobs = Jobs,
             Contents = Contents,
             Deliveries = Deliveries,

@@ -30,6 +30,7 @@ internal sealed class RpcStream
     private int _calls;
     private bool _isClosed;
     private bool _isStarved;
+    private bool _hasSpokenRpc;
 
     public RpcStream(IByteStream stream, ShareTenure tenure, ShareGrant grant, ShareLoop owner)
     {
@@ -161,6 +162,7 @@ internal sealed class RpcStream
         try
         {
             await _tenure.HandleAsync(record, _connection, reply);
+            _hasSpokenRpc = true;
             if (!_isClosed)
             {
                 reply.SendTo(_stream);
@@ -188,6 +190,11 @@ internal sealed class RpcStream
 
     private void Fail(string problem)
     {
+        if (_hasSpokenRpc && !_isClosed)
+        {
+            _owner.Options.ProtocolViolated(new("NFS", $"of {_tenure.Info.Name} at {_connection.Grant.Host}", problem));
+        }
+
         _owner.Options.ConnectionFailed(_connection.Grant.Host, problem);
         _stream.Close();
     }

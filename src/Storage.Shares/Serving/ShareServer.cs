@@ -21,6 +21,9 @@ public sealed record ShareServerOptions(
     /// <summary>Is told the machine of a client whose connection ends or waits, and why.</summary>
     public Action<string, string> ConnectionFailed { get; init; } = static (_, _) => { };
 
+    /// <summary>Is told of each connection that ends because its client broke the protocol.</summary>
+    public Action<ProtocolViolation> ProtocolViolated { get; init; } = static _ => { };
+
     /// <summary>Is told the address of a client that is not admitted, and why.</summary>
     public Action<string, string> Refused { get; init; } = static (_, _) => { };
 }

@@ -20,7 +20,6 @@ internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
     private readonly SessionParameters _agreed = new();
     private readonly HashSet<string> _settled = [];
     private Authentication? _authentication; // null until the host has said who it is
-    private string _hostName = "";
     private Target? _target; // null in a discovery session
     private int _requests;
     private int _stage;
@@ -29,6 +28,8 @@ internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
     private bool _hasDeclaredSegment;
 
     private IscsiServer Server => connection.Server;
+
+    private string HostName => connection.HostName;
 
     /// <summary>Answers a login request. Afterwards the connection is logged in, ends, or waits for the next.</summary>
     /// <param name="request">A copy of the header.</param>
@@ -57,11 +58,14 @@ internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
         catch (Exception e) when (StatusOf(e) is { } status)
         {
             Server.RefusedLogins++;
-            Server.ReportRefusal(_hostName, connection.Remote, e.Message);
+            Server.ReportRefusal(HostName, connection.Remote, e.Message);
+            if (e is IscsiProtocolException)
+            {
+                connection.ReportViolation(e.Message);
+            }
+
             Respond(request, 0, status, []);
-            connection.EndWhenFlushed(
-                $"the login{(_hostName == "" ? "" : $" of {_hostName}")} is refused: {e.Message}"
-            );
+            connection.EndWhenFlushed($"the login{(HostName == "" ? "" : $" of {HostName}")} is refused: {e.Message}");
         }
     }
 
@@ -158,7 +162,7 @@ internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
         {
             await OpenSessionAsync(cancellation);
             Respond(request, flags, LoginStatus.Success, text);
-            connection.EnterFullFeaturePhase(_hostName, _agreed);
+            connection.EnterFullFeaturePhase(_agreed);
         }
     }
 
@@ -169,25 +173,25 @@ internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
         CancellationToken cancellation
     )
     {
-        _hostName = NameIn(keys, "InitiatorName");
+        connection.HostName = NameIn(keys, "InitiatorName");
         ITargetDirectory directory = Server.Targets.Directory;
         switch (keys.GetValueOrDefault("SessionType", "Normal"))
         {
             case "Discovery":
                 IReadOnlyList<Target> targets = await directory.DiscoverAsync(
                     TargetProtocol.Iscsi,
-                    _hostName,
+                    HostName,
                     cancellation
                 );
                 IEnumerable<TargetHost> entries = targets
-                    .Select(target => target.FindHost(_hostName))
+                    .Select(target => target.FindHost(HostName))
                     .OfType<TargetHost>();
                 return new Authentication([.. entries.Where(entry => entry.Secret is not null)], isRequired: false);
             case "Normal":
                 // A stranger gets the same status for a target that exists as for one that does not.
                 string name = NameIn(keys, "TargetName");
                 _target = await directory.FindAsync(TargetProtocol.Iscsi, name, cancellation);
-                TargetHost host = _target?.FindHost(_hostName)
+                TargetHost host = _target?.FindHost(HostName)
                     ?? throw new LoginRefusedException(
                         LoginStatus.NotFound,
                         _target is null ? $"there is no target {name}" : $"target {name} does not allow this initiator"
@@ -231,7 +235,7 @@ internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
 
     private async Task OpenSessionAsync(CancellationToken cancellation)
     {
-        var nexus = Nexus.OfIscsi(_hostName, _sessionId >> 16, OwnPortal);
+        var nexus = Nexus.OfIscsi(HostName, _sessionId >> 16, OwnPortal);
         if ((ushort)_sessionId == 0)
         {
             _sessionId |= Server.Sessions.NextHandle();
@@ -248,7 +252,7 @@ internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
         (connection.SessionId, connection.ConnectionId) = (_sessionId, _connectionId);
         if (_target is not null)
         {
-            await connection.OpenTargetAsync(_target, _target.FindHost(_hostName)!, nexus, cancellation);
+            await connection.OpenTargetAsync(_target, _target.FindHost(HostName)!, nexus, cancellation);
         }
     }
 

@@ -159,6 +159,12 @@ internal sealed partial class NvmeConnection : IStreamHandler, IServedConnection
     /// <param name="problem">The reason for the log.</param>
     public void Terminate(FatalError error, uint information, ReadOnlySpan<byte> header, string problem)
     {
+        if (_reader.IsInitialized)
+        {
+            string place = ProtocolViolation.PlaceOf(Remote);
+            Server.ReportViolation(Queue.Connect is { } connect ? $"{connect.HostName} {place}" : place, problem);
+        }
+
         Writer.SendTermination(new TerminationHeader(error, information), header);
         CloseWhenFlushed(problem);
     }

@@ -67,7 +67,7 @@ internal sealed class VirtioDisk : IDisposable
     /// <summary>Ending it now would cut requests off.</summary>
     public bool IsBusy => _active > 0;
 
-    /// <exception cref="IOException">No disk has such a queue.</exception>
+    /// <exception cref="VhostProtocolException">No disk has such a queue.</exception>
     public VirtQueue QueueOf(uint number)
     {
         while (number >= _queues.Count)
@@ -75,7 +75,9 @@ internal sealed class VirtioDisk : IDisposable
             _queues.Add(
                 number < VirtioBlock.MostQueues
                     ? new VirtQueue(_queues.Count, Memory)
-                    : throw new IOException($"there is no queue {number}; a disk has {VirtioBlock.MostQueues}")
+                    : throw new VhostProtocolException(
+                        $"there is no queue {number}; a disk has {VirtioBlock.MostQueues}"
+                    )
             );
         }
 

@@ -27,13 +27,13 @@ internal sealed unsafe class GuestMemory : IDisposable
     public bool AwaitsDirtyLog => IsLogging && _dirtyLog is null;
 
     /// <summary>Takes a region over, also if it throws.</summary>
-    /// <exception cref="IOException">There are too many.</exception>
+    /// <exception cref="VhostProtocolException">There are too many.</exception>
     public void Add(MemoryRegion region)
     {
         _regions = [region, .. _regions];
         if (++_present > MostRegions)
         {
-            throw new IOException($"the guest's memory has over {MostRegions} regions");
+            throw new VhostProtocolException($"the guest's memory has over {MostRegions} regions");
         }
     }
 
