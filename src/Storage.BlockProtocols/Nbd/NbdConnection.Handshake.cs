@@ -388,7 +388,7 @@ internal sealed partial class NbdConnection
             _contextExport = null;
         }
 
-        if (!_structured)
+        if (option == NbdOption.SetMetaContext && !_structured)
         {
             Refuse(option, NbdOptionReply.Invalid, "structured replies must be agreed on first");
             return;

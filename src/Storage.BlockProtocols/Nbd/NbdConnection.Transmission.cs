@@ -206,7 +206,8 @@ internal sealed partial class NbdConnection
         switch (request.Command)
         {
             case NbdCommand.Flush:
-                return offset == 0 && request.Length == 0 ? NbdError.None : NbdError.Invalid;
+                (request.Offset, request.Length) = (0, 0); // they should be, but QEMU's server takes any range
+                return NbdError.None;
             case NbdCommand.Read when request.Length > LongestPayload:
                 return _structured ? NbdError.Overflow : NbdError.Invalid;
             case NbdCommand.BlockStatus when _contexts.Count == 0 || request.Length == 0:

@@ -48,7 +48,7 @@ public sealed class NbdProtocolTests : IDisposable
     [InlineData("disk", Write, Fua, 67108863UL, 1U, 0U)]
     [InlineData("disk", Write, 0, 0UL, 0U, 0U)]
     [InlineData("disk", Flush, 0, 0UL, 0U, 0U)]
-    [InlineData("disk", Flush, 0, 1UL, 0U, Invalid)]
+    [InlineData("disk", Flush, 0, 1UL, 4096U, 0U)]
     [InlineData("disk", Trim, 0, 67108863UL, 2U, Invalid)]
     [InlineData("disk", Trim, 0, 0UL, 67108864U, 0U)]
     [InlineData("disk", WriteZeroes, 0, 67108863UL, 2U, NoSpace)]
