@@ -10,6 +10,7 @@ public sealed class GuestTests(ClusterFixture cluster)
 {
     [FactWith("qemu-img", "qemu-system-x86_64", "cpio", Programs.DebianKernel)]
     [Trait("Length", "long")]
+    [Trait("Clients", "both")]
     public async Task ItsDiskIsNotTakenAwayAndItsGatewayMayRestart()
     {
         await cluster.WholeAsync();

@@ -12,6 +12,7 @@ public sealed class MembershipSecurityTests(ClusterFixture shared)
 {
     [FactWith("qemu-io", "nbdinfo")]
     [Trait("Length", "long")]
+    [Trait("Clients", "both")]
     public async Task AClusterBecomesSecureUnderLoadAndThenServesOnlyThoseWithRights()
     {
         await using OwnCluster cluster = await OwnCluster.UpAsync(shared, "secured", 50, "--mons", "1");

@@ -12,6 +12,7 @@ public sealed class NbdTests(ClusterFixture cluster)
     private const int ImageMegabytes = 128;
 
     [FactWith("qemu-img")]
+    [Trait("Clients", "both")]
     public async Task QemuConvertsAnImageIntoDemoAndItComparesEqual()
     {
         string image = cluster.TempFile("qemu.img");
@@ -26,7 +27,34 @@ public sealed class NbdTests(ClusterFixture cluster)
         );
     }
 
+    [FactWith("qemu-img")]
+    [Trait("Clients", "both")]
+    public async Task QemuWritesReadsAndComparesUnderTls()
+    {
+        await using OwnCluster own = await OwnCluster.UpAsync(cluster, "tls", 50, "--mons", "1");
+        string identity = Path.Combine(own.Data, "hypervisor"),
+            image = Path.Combine(own.Data, "image"),
+            back = Path.Combine(own.Data, "back");
+        await own.OkAsync("cluster", "secure", "--recovery-file", Path.Combine(own.Data, "recovery.pem"));
+        await own.OkAsync("auth", "create", "hypervisor", "--allow", "volumes rw pool=volumes", "--out", identity);
+        await own.OkAsync("volume", "create", "disk", "--size", "32MiB");
+        await TestFiles.ExtImageAsync(image, 32);
+        string disk = $"driver=nbd,host=127.0.0.1,port={own.NbdPort},export=disk,tls-creds=tls";
+
+        await QemuImgAsync("convert", "-n", "-f", "raw", image, "--target-image-opts", disk);
+        await QemuImgAsync("compare", "--image-opts", $"driver=file,filename={image}", disk);
+        await QemuImgAsync("convert", "--image-opts", disk, "-O", "raw", back);
+        Assert.Equal(await TestFiles.HashAsync(image), await TestFiles.HashAsync(back));
+
+        async Task QemuImgAsync(string verb, params string[] arguments)
+        {
+            string credentials = $"tls-creds-x509,id=tls,endpoint=client,dir={identity}";
+            (await Tool.RunAsync("qemu-img", [verb, "--object", credentials, .. arguments])).Expect();
+        }
+    }
+
     [FactWith("fio")]
+    [Trait("Clients", "both")]
     public async Task FioVerifiesWhatItWrote()
     {
         string volume = await cluster.VolumeAsync("64MiB");
@@ -48,7 +76,8 @@ public sealed class NbdTests(ClusterFixture cluster)
         ).Expect();
     }
 
-    [FactWith("nbdinfo", "qemu-io")]
+    [FactWith("nbdinfo", "qemu-io", "qemu-img")]
+    [Trait("Clients", "both")]
     public async Task BackupToolsSeeWhatHasChangedSinceASnapshot()
     {
         string volume = await cluster.VolumeAsync("64MiB");
@@ -65,6 +94,17 @@ public sealed class NbdTests(ClusterFixture cluster)
                 (20975616, 46133248, 0),
             ],
             await ChangesAsync("monday")
+        );
+        string bitmap =
+            $"driver=nbd,host=127.0.0.1,port={cluster.NbdPort},export={volume},x-dirty-bitmap=qemu:dirty-bitmap:monday";
+        using JsonDocument seen = JsonDocument.Parse(
+            (await Tool.RunAsync("qemu-img", "map", "--output=json", "--image-opts", bitmap)).Expect().Output
+        );
+        Assert.Equal(
+            [(1 << 20, 65536), (20 << 20, 4096)],
+            from range in seen.RootElement.EnumerateArray()
+            where !range.GetProperty("data").GetBoolean() // so QEMU shows what is dirty
+            select (range.GetProperty("start").GetInt32(), range.GetProperty("length").GetInt32())
         );
         (await cluster.StorageAsync("volume", "snapshot", "create", $"{volume}@tuesday")).Expect();
         Assert.Equal([(0, 64 << 20, 0)], await ChangesAsync("tuesday"));
@@ -121,6 +161,7 @@ public sealed class NbdTests(ClusterFixture cluster)
     }
 
     [FactWith("nbdcopy")]
+    [Trait("Clients", "both")]
     public async Task AnImageIsWholeThoughThePrimaryOsdIsKilledDuringTheCopy()
     {
         await CopyWhileAsync(async () =>
@@ -221,6 +262,7 @@ public sealed class NbdTests(ClusterFixture cluster)
 
     [Trait("Length", "long")]
     [FactWith("nbdcopy", "qemu-img", "qemu-io")]
+    [Trait("Clients", "both")]
     public async Task ASnapshotIsExportedAsItWasThoughAnOsdIsKilledWhileTheVolumeIsOverwritten()
     {
         await cluster.WholeAsync();

@@ -13,6 +13,7 @@ public sealed class ProxmoxTests(ClusterFixture cluster)
 {
     [FactWith("perl", "dpkg-deb", "qemu-img", "qemu-io")]
     [Trait("Length", "long")]
+    [Trait("Clients", "both")]
     public Task ThePackagesPluginServesDisksToSeveralNodes() => RunAsync("pve", "disks", "nodes", "polls");
 
     [FactWith("perl", "dpkg-deb", "qemu-img")]
@@ -39,7 +40,7 @@ public sealed class ProxmoxTests(ClusterFixture cluster)
 
         var environment = new Dictionary<string, string>
         {
-            ["PATH"] = $"{folder}/bin:/usr/bin:/bin",
+            ["PATH"] = $"{folder}/bin:{Programs.NewerClients}/usr/bin:/bin",
             ["CLUSTER_FOLDER"] = cluster.Data,
             ["SOCKETS"] = folder,
             ["NAMESPACE"] = space,

@@ -52,6 +52,7 @@ internal static class Programs
         ["nbdcopy"] = "libnbd-bin",
         ["nbdfuse"] = "libnbd-bin",
         ["nbdinfo"] = "libnbd-bin",
+        ["nbdsh"] = "python3-libnbd",
         ["nfs-cp"] = "libnfs-utils",
         ["nfs-ls"] = "libnfs-utils",
         ["promtool"] = "prometheus",
@@ -65,12 +66,21 @@ internal static class Programs
         ["virsh"] = "libvirt-clients",
     };
 
+    /// <summary>In the run with newer clients, the start of PATH: their folders, each followed by a colon. Else null.
+    /// <c>tests/run</c> makes that run of the tests whose trait <c>Clients</c> is <c>both</c> or <c>newer</c>.</summary>
+    public static string? NewerClients { get; } = Environment.GetEnvironmentVariable("STORAGE_NEWER_CLIENTS");
+
     /// <summary>Why a test that needs these programs cannot run here; null if it can, or has to.</summary>
     internal static string? WhyMissing(string[] programs)
     {
         if (Environment.GetEnvironmentVariable(Required) is not null)
         {
             return null;
+        }
+
+        if (NewerClients is not null && !programs.Any(program => IsIn(NewerClients, program)))
+        {
+            return $"needs a newer {programs[0]}; the scripts in tests/system/clients tell how to get it";
         }
 
         string[] missing = [.. programs.Where(program => !s_found.GetOrAdd(program, IsThere))];
@@ -88,8 +98,10 @@ internal static class Programs
         : program.Contains(".so.", StringComparison.Ordinal) ? NativeLibrary.TryLoad(program, out _)
         : IsInPath(program);
 
-    private static bool IsInPath(string program) =>
-        (Environment.GetEnvironmentVariable("PATH") ?? "")
+    private static bool IsInPath(string program) => IsIn(Environment.GetEnvironmentVariable("PATH") ?? "", program);
+
+    private static bool IsIn(string folders, string program) =>
+        folders
             .Split(':', StringSplitOptions.RemoveEmptyEntries)
             .Any(folder => File.Exists(Path.Combine(folder, program)));
 

@@ -13,6 +13,7 @@ using Xunit;
 namespace Storage.Nbd.Tests;
 
 /// <summary>The server as other people's clients see it: libnbd's tools and QEMU's.</summary>
+[Trait("Clients", "both")]
 public sealed class NbdToolTests : IDisposable
 {
     private readonly LoopThread _thread = new("nbd-test", failure =>
@@ -35,6 +36,7 @@ public sealed class NbdToolTests : IDisposable
             );
             await store.CreateAsync(VolumeName.Parse("disk"), 64 << 20);
             await store.CreateAsync(VolumeName.Parse("fast/other"), 1 << 20);
+            await store.CreateAsync(VolumeName.Parse("large"), 64L << 30);
             return new NbdServer(
                 _thread.Loop,
                 new IPEndPoint(IPAddress.Loopback, 0),
@@ -149,6 +151,71 @@ public sealed class NbdToolTests : IDisposable
         Assert.True(
             SpinWait.SpinUntil(() => OnLoop(() => Task.FromResult(_server.Connections)) == 0, TimeSpan.FromSeconds(30))
         );
+    }
+
+    /// <summary>Only this shows that the second run of these tests has other clients than the first.</summary>
+    [FactWith("qemu-io")]
+    public void QemuUsesExtendedHeadersFromRelease8Point2AndWorksBeyond32Bits()
+    {
+        var release = Version.Parse(Call("qemu-io", "--version").Split(' ', '\n')[2]);
+        Assert.True(Programs.NewerClients is null || release.Major >= 10, $"the newer QEMU is {release}");
+        string[] commands =
+        [
+            "write -P 7 40G 1M",
+            "write -P 8 63G 1M",
+            "read -P 7 40G 1M",
+            "write -z -u -n 39G 2000M",
+            "read -P 0 40G 1M",
+            "read -P 8 63G 1M",
+            "map",
+        ];
+        string output = Call(
+            "qemu-io",
+            [
+                "-T",
+                "nbd_send_option_request",
+                "-f",
+                "raw",
+                _uri + "/large",
+                .. commands.SelectMany(one => new[] { "-c", one }),
+            ]
+        );
+        Assert.Equal(release >= new Version(8, 2), output.Contains("(extended headers)", StringComparison.Ordinal));
+        Assert.Equal(release < new Version(8, 2), output.Contains("(structured reply)", StringComparison.Ordinal));
+        Assert.Matches(
+            @"(?m)^0xfc0000000 +0x100000 +0xfc0000000 ",
+            Call("qemu-img", "map", "-f", "raw", _uri + "/large")
+        );
+    }
+
+    [FactWith("nbdsh")]
+    public void LibnbdUsesEveryOptionCommandAndFlagThatIsOffered()
+    {
+        string script = Path.Combine(Checkout.Root, "tests/system/clients/nbd_features.py");
+        var port = ((IPEndPoint)_server.LocalEndPoint).Port;
+        string path = $"PATH={Programs.NewerClients}/usr/bin:/bin"; // Debian 12's nbdsh takes the first python3
+        string output = Call(
+            "env",
+            path,
+            "nbdsh",
+            "-n",
+            "-c",
+            $"import runpy; runpy.run_path('{script}')['use_all']({port})"
+        );
+        Assert.Equal("extended: used\nstructured: used\nsimple: used\noldest: used\n", output);
+    }
+
+    [FactWith("nbdkit", "nbdcopy")]
+    public void NbdkitPassesACopyOnToTheServer()
+    {
+        string source = Path.Combine(_directory, "in");
+        string target = Path.Combine(_directory, "out");
+        byte[] bytes = new byte[1 << 20];
+        new Random(4).NextBytes(bytes.AsSpan(300_000, 400_000));
+        File.WriteAllBytes(source, bytes);
+        string copies = $"nbdcopy --flush {source} \"$uri\" && nbdcopy \"$uri\" {target}";
+        Call("nbdkit", "-U", "-", "nbd", $"uri={_uri}/fast/other", "--run", copies);
+        Assert.Equal(bytes, File.ReadAllBytes(target));
     }
 
     [FactWith("nbdinfo")]
