@@ -79,6 +79,7 @@ class Linux:
     machine's loopback address. `shares` maps a folder of the guest to a folder of this machine, which the guest can
     only read. The guest can write to /control, which is the folder `control` here until the guest is closed. With
     `counts_time` its clock follows its instructions, so that daemons meet their time limits on a busy machine too.
+    `options` are further arguments of QEMU, such as disks.
     """
 
     def __init__(
@@ -88,10 +89,9 @@ class Linux:
         memory_mib: int = 2048,
         cpus: int = 1,
         counts_time: bool = False,
+        options: Sequence[str] = (),
     ) -> None:
-        image = Path(os.environ.get("STORAGE_LINUX_GUEST", HERE.parents[2] / "artifacts/linux"))
-        if "STORAGE_LINUX_GUEST" not in os.environ or not (image / "version").exists():
-            subprocess.run([HERE / "build-linux", image], check=True)
+        image = self.image()
         self._work = Path(tempfile.mkdtemp(prefix="storage-linux-"))
         self.control = self._work / "control"
         self.control.mkdir()
@@ -104,7 +104,8 @@ class Linux:
         command += ["-m", f"{memory_mib}M", "-nodefaults", "-display", "none", "-no-reboot"]
         command += ["-kernel", str(image / "kernel"), "-initrd", str(image / "initrd")]
         command += ["-append", "console=ttyS0 loglevel=5 panic=-1 mitigations=off net.ifnames=0 cryptomgr.notests"]
-        command += ["-drive", f"file={image / 'root.img'},format=raw,if=virtio,snapshot=on"]
+        command += ["-drive", f"file={image / 'root.img'},format=raw,if=none,id=root,snapshot=on"]
+        command += ["-device", "virtio-blk-pci,drive=root", *options]  # the first disk is /dev/vda
         command += ["-serial", f"file:{self._work / 'console'}", "-device", "virtio-rng-pci"]
         command += ["-chardev", f"socket,id=commands,fd={theirs.fileno()}", "-device", "virtio-serial-pci"]
         command += ["-device", "virtserialport,chardev=commands"]
@@ -122,6 +123,14 @@ class Linux:
         except BaseException:
             self.close()
             raise
+
+    @staticmethod
+    def image() -> Path:
+        """The folder that build-linux has filled."""
+        image = Path(os.environ.get("STORAGE_LINUX_GUEST", HERE.parents[2] / "artifacts/linux"))
+        if "STORAGE_LINUX_GUEST" not in os.environ or not (image / "version").exists():
+            subprocess.run([HERE / "build-linux", image], check=True)
+        return image
 
     def __enter__(self) -> Self:
         return self

@@ -1,1 +1,1 @@
-"""The table of the soaks, and the runner of 'tests/soak all'."""
+"""The table of the soaks, and the runners of 'tests/soak release', 'search' and 'all'."""

@@ -5,6 +5,7 @@ import shutil
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 
 from kit import ROOT
 
@@ -19,6 +20,13 @@ class Need:
 def soak_folder() -> str:
     """Where clusters and stores are made."""
     return os.path.abspath(os.environ.get("SOAK_DIR") or "/tmp")
+
+
+def results_folder(mode: str) -> Path:
+    """Where 'tests/soak MODE' keeps its results and logs."""
+    if os.environ.get("SOAK_DIR"):
+        return Path(soak_folder(), f"storage-soak-{mode}")
+    return ROOT / ("out/soak" if mode == "all" else f"out/soak-{mode}")
 
 
 def root() -> Need:

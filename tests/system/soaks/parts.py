@@ -1,4 +1,4 @@
-"""A soak, and the parts in which 'tests/soak all' runs it."""
+"""A soak, and the parts in which 'tests/soak release' and 'all' run it."""
 
 import shlex
 import textwrap
@@ -10,7 +10,7 @@ from .needs import Need
 
 @dataclass(frozen=True)
 class Run:
-    """One call of a soak in 'tests/soak all'.
+    """One call of a soak in 'tests/soak release' or 'all'.
 
     `minutes` is its usual time on two cores. After `limit` minutes it is ended and has failed; the default leaves room
     for a build and for a machine that is a third as fast. `label` tells it from the soak's other runs, which are
@@ -43,13 +43,17 @@ class Part:
 
 @dataclass(frozen=True)
 class Soak:
-    """A mode of tests/soak, which has a function of the same name."""
+    """A mode of tests/soak, which has a function of the same name.
+
+    A search tries random seeds, of which some are bound to fail in the long run. So it is no part of 'release'.
+    """
 
     name: str
     synopsis: str
     about: str
     runs: Sequence[Run]
     needs: Sequence[Need] = ()
+    is_search: bool = False
 
     def parts(self, launcher: Sequence[str]) -> list[Part]:
         """`launcher` is the command that takes the soak's name and arguments."""
@@ -64,7 +68,8 @@ class Soak:
 
     def usage(self) -> str:
         needs = [need.what for need in (*self.needs, *(need for run in self.runs for need in run.needs))]
-        text = f"{self.about} In 'all' it takes {sum(run.minutes for run in self.runs):g} minutes."
+        mode = "all" if self.is_search else "release"
+        text = f"{self.about} In '{mode}' it takes {sum(run.minutes for run in self.runs):g} minutes."
         text += f" It needs {', '.join(needs)}." if needs else ""
         lines = textwrap.wrap(text, 114, break_on_hyphens=False)
         return "\n      ".join([f"  tests/soak {self.name} {self.synopsis}".rstrip(), *lines])

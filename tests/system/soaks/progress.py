@@ -1,4 +1,4 @@
-"""What a run of 'tests/soak all' has found so far, kept in a folder so that the next call can go on."""
+"""What 'tests/soak release' or 'all' has found so far, kept in a folder so that the next call can go on."""
 
 import contextlib
 import fcntl
@@ -10,6 +10,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
+
+from kit import ROOT, run
 
 from .parts import Part
 
@@ -46,12 +48,12 @@ class Progress:
         """It is None until a run has begun."""
         return self._read()["seed"]
 
-    def begin(self, anew: bool) -> None:
-        """Draws a first seed if there is none. `anew` forgets the seed, all results and all logs first."""
+    def begin(self, anew: bool, seed: int | None) -> None:
+        """Takes `seed`, or draws one, if the run has none. `anew` forgets the seed, all results and logs first."""
         with self._changing() as saved:
             if anew or saved["seed"] is None:
                 # It lies beyond the seeds of the other tests, and the ranges that begin at it fit into 31 bits.
-                saved.update(seed=random.randrange(10**6, 10**9), results={})
+                saved.update(seed=seed or random.randrange(10**6, 10**9), results={})
                 if self._logs.exists():
                     shutil.rmtree(self._logs)
                 self._logs.mkdir()
@@ -111,6 +113,12 @@ class Progress:
             draft = self._file.with_suffix(".new")
             draft.write_text(json.dumps(saved, indent=2))
             draft.replace(self._file)
+
+
+def describe_commit() -> str:
+    """The checkout's commit, with '+' if it has changes."""
+    describe = "git describe --always --abbrev=8 --exclude=* --dirty=+".split()
+    return run(*describe, folder=ROOT, fails=None).strip() or "an unknown commit"
 
 
 def _notes(result: Result, commit: str) -> list[str]:

@@ -1,7 +1,11 @@
-"""Runs every soak with fresh seeds, the shortest parts first, and ends with a table of the results.
+"""Runs soaks, the shortest parts first, and ends with a table of the results.
+
+'release' runs the fixed scenarios with fixed seeds, and has to pass before a release. 'all' runs them with fresh seeds,
+and also the soaks from which 'tests/soak search' takes its turns.
 
 SIGINT and SIGTERM end the running part and its clusters. The next call goes on with the parts that have not run, and
-then repeats those that have failed. Results and logs are kept in $SOAK_DIR/storage-soak-all, or in out/soak.
+then repeats those that have failed. Results and logs are kept in $SOAK_DIR/storage-soak-release and
+storage-soak-all, or in out/soak-release and out/soak.
 
 Several calls may run side by side, each with a $PORT_BASE of its own, 1000 apart. They share the parts and the results.
 
@@ -11,27 +15,30 @@ The exit code is 0 if every part has passed, 1 if one has failed, and otherwise 
 import argparse
 import fcntl
 import math
-import os
 import sys
 import time
 from collections.abc import Callable, Sequence
-from pathlib import Path
 from typing import TextIO
 
-from kit import ROOT, Failure, run
+from kit import Failure
 
-from .needs import soak_folder
+from .needs import results_folder
 from .parts import Part, Soak
-from .progress import COULD_NOT_RUN, FAILED, NOT_RUN, PASSED, Progress, Result
+from .progress import COULD_NOT_RUN, FAILED, NOT_RUN, PASSED, Progress, Result, describe_commit
 from .supervisor import Supervisor
 
 SYNOPSIS = "[--restart] [--for MINUTES] [--status] [--json] [SOAK…]"
+RELEASE_SEED = 1
 
 
-def main(arguments: Sequence[str], soaks: Callable[[int], list[Soak]], launcher: Sequence[str]) -> int:
-    """`soaks` gives the table for a first seed, and `launcher` is the command that runs a soak by its name."""
-    options = _parse(arguments, [soak.name for soak in soaks(0)])
-    folder = Path(soak_folder(), "storage-soak-all") if os.environ.get("SOAK_DIR") else ROOT / "out/soak"
+def main(mode: str, arguments: Sequence[str], table: Callable[[int], list[Soak]], launcher: Sequence[str]) -> int:
+    """`mode` is 'release' or 'all'. `table` gives the soaks for a first seed, and `launcher` runs one by its name."""
+
+    def soaks(seed: int) -> list[Soak]:
+        return [soak for soak in table(seed) if mode == "all" or not soak.is_search]
+
+    options = _parse(mode, arguments, [soak.name for soak in soaks(0)])
+    folder, fixed_seed = results_folder(mode), RELEASE_SEED if mode == "release" else None
 
     def parts_of(progress: Progress) -> list[Part]:
         chosen = [soak for soak in soaks(progress.seed or 0) if not options.names or soak.name in options.names]
@@ -43,23 +50,23 @@ def main(arguments: Sequence[str], soaks: Callable[[int], list[Soak]], launcher:
         folder.mkdir(parents=True, exist_ok=True)
         with (folder / "lock").open("w") as lock:
             if options.restart and not _lock_at_once(lock):
-                print(f"tests/soak all: another run uses {folder}; end it before --restart", file=sys.stderr)
+                print(f"tests/soak {mode}: another run uses {folder}; end it before --restart", file=sys.stderr)
                 return 2
             progress = Progress(folder)
-            progress.begin(anew=options.restart)
+            progress.begin(options.restart, fixed_seed)
             fcntl.flock(lock, fcntl.LOCK_SH)
             _run_parts(parts_of(progress), progress, options.minutes)
     parts = parts_of(progress)
-    print(progress.as_json(parts, _commit()) if options.json else progress.as_table(parts, _commit()))
+    print(progress.as_json(parts, describe_commit()) if options.json else progress.as_table(parts, describe_commit()))
     return progress.exit_code(parts)
 
 
-def _parse(arguments: Sequence[str], names: list[str]) -> argparse.Namespace:
+def _parse(mode: str, arguments: Sequence[str], names: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        "tests/soak all", f"%(prog)s {SYNOPSIS}", __doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        f"tests/soak {mode}", f"%(prog)s {SYNOPSIS}", __doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("names", nargs="*", metavar="SOAK", help="run and show only these soaks")
-    parser.add_argument("--restart", action="store_true", help="forget all results and logs, and draw a new first seed")
+    parser.add_argument("--restart", action="store_true", help="forget all results and logs; 'all' draws a new seed")
     parser.add_argument(
         "--for", dest="minutes", type=float, default=math.inf, help="start no part that would usually end after that"
     )
@@ -67,7 +74,7 @@ def _parse(arguments: Sequence[str], names: list[str]) -> argparse.Namespace:
     parser.add_argument("--json", action="store_true", help="only print the results, as JSON")
     options = parser.parse_intermixed_args(arguments)
     if unknown := [name for name in options.names if name not in names]:
-        parser.error(f"no soak is called {', '.join(unknown)}; 'tests/soak' lists them")
+        parser.error(f"'{mode}' has no soak called {', '.join(unknown)}; 'tests/soak' lists them")
     if not options.minutes > 0:
         parser.error("--for takes a number of minutes above 0")
     if (options.status or options.json) and (options.restart or options.minutes != math.inf):
@@ -113,7 +120,7 @@ def _try_part(part: Part, progress: Progress, supervisor: Supervisor, end: float
 
 def _run_part(part: Part, progress: Progress, supervisor: Supervisor) -> bool:
     """Returns whether the next part may run."""
-    log, commit = progress.new_log(part), _commit()
+    log, commit = progress.new_log(part), describe_commit()
 
     def tell(text: str) -> None:
         print(f"{time.strftime('%T')}  {part.name} {text}", flush=True)
@@ -134,13 +141,8 @@ def _run_part(part: Part, progress: Progress, supervisor: Supervisor) -> bool:
     if ending.code == 0:
         record(PASSED, ending.seconds)
     elif supervisor.stop_signal:
-        tell("was stopped; 'tests/soak all' goes on with it")
+        tell("was stopped; the same command goes on with it")
     else:
         reason = f"ended at its limit of {part.limit:g} minutes" if ending.code is None else f"exit code {ending.code}"
         record(FAILED, ending.seconds, reason + (f"\nleft to look at: {ending.kept}" if ending.kept else ""))
     return True
-
-
-def _commit() -> str:
-    describe = "git describe --always --abbrev=8 --exclude=* --dirty=+".split()
-    return run(*describe, folder=ROOT, fails=None).strip() or "an unknown commit"

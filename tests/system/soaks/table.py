@@ -1,4 +1,4 @@
-"""Declares each soak once. The usage text, the modes that tests/soak takes, and 'tests/soak all' are made from this."""
+"""Declares each soak once. The usage text, the modes of tests/soak, 'release' and 'all' are made from this."""
 
 from kit import ROOT
 
@@ -17,6 +17,8 @@ HOSTS = [root(), LOOP, FUSE, BOTO3, *QEMU_IO, *debian("ip:iproute2", "nft:nftabl
 PACKAGING = debian("dpkg-deb:dpkg", "strip:binutils", "gcc")
 SIGNING = debian("gpg:gnupg", "apt-ftparchive:apt-utils")
 (ARM_BINUTILS,) = debian("aarch64-linux-gnu-strip:binutils-aarch64-linux-gnu")
+FUZZED_PORTS = "nbd nvme s3 admin api web osd monitor".split()
+FUZZED_PORTS += "osd-core osd-peers osd-shards osd-shard-peers osd-mover monitor-core".split()
 
 
 def in_shares(pattern: str, most: int, minutes: float) -> list[Run]:
@@ -48,6 +50,7 @@ def soaks(seed: int) -> list[Soak]:
             "[COUNT] [FIRST] [SCENARIO…]",
             "Runs seeds of each broad mix: by default 5000, from the clock, with all kinds of faults.",
             seed_ranges(10, 100, minutes=25),
+            is_search=True,
         ),
         Soak(
             "narrow-mixes",
@@ -55,6 +58,7 @@ def soaks(seed: int) -> list[Soak]:
             "Runs seeds of the mixes that 'seeds' leaves out, and of the example files: by default 1000, from the "
             "clock.",
             seed_ranges(1, 100, minutes=15),
+            is_search=True,
         ),
         Soak(
             "damage",
@@ -63,19 +67,29 @@ def soaks(seed: int) -> list[Soak]:
             "1500, from the clock.",
             seed_ranges(2, 750, minutes=16),
             debian("jq"),
+            is_search=True,
         ),
         Soak(
             "erasure",
             "[COUNT] [FIRST]",
-            "Runs seeds of the mix erasure: by default 50000, from 1. Then it runs 1 in 5000 of that number for each "
-            "other mix at its full length, on 2+1, 4+2 and 8+3.",
-            seed_ranges(5, 10000, minutes=17),
+            "Runs seeds of the mix erasure: by default 50000, from 1.",
+            seed_ranges(5, 10000, minutes=10),
+            is_search=True,
+        ),
+        Soak(
+            "coded-mixes",
+            "[COUNT] [FIRST] [CODE…]",
+            "Runs seeds of the other mixes at their full length on erasure codes: by default 10, from 1, on 2+1, 4+2 "
+            "and 8+3.",
+            seed_ranges(5, 2, minutes=7),
+            is_search=True,
         ),
         Soak(
             "tiering",
             "[COUNT] [FIRST]",
             "Runs seeds of the mix tiering: by default 20000, from 1.",
             seed_ranges(2, 10000, minutes=30),
+            is_search=True,
         ),
         Soak(
             "mutations",
@@ -85,9 +99,9 @@ def soaks(seed: int) -> list[Soak]:
         ),
         Soak(
             "long",
-            "",
-            "Runs all C# tests with every step and with fresh seeds. $STORAGE_TEST_SEED sets the first seed.",
-            [Run(45, variables={"STORAGE_TEST_SEED": str(seed)})],
+            "[SEED]",
+            "Runs all C# tests with every step and with fresh seeds: by default from $STORAGE_TEST_SEED or the clock.",
+            [Run(60, [seed])],
             [
                 root(),
                 LOOP,
@@ -97,6 +111,7 @@ def soaks(seed: int) -> list[Soak]:
                 *debian("fio", "iscsi-test-cu:libiscsi-bin", "npm"),
                 disk(25),
             ],
+            is_search=True,
         ),
         Soak(
             "models",
@@ -104,6 +119,7 @@ def soaks(seed: int) -> list[Soak]:
             "Holds all features together against a model, with races and kills: by default for 60 minutes.",
             [Run(62, [60, seed])],
             [disk(10)],
+            is_search=True,
         ),
         Soak(
             "fuzz",
@@ -113,6 +129,7 @@ def soaks(seed: int) -> list[Soak]:
             "each, and as many at once as there are cores.",
             [Run(25, [3, seed])],
             [disk(10)],
+            is_search=True,
         ),
         Soak(
             "upgrade",
@@ -121,7 +138,9 @@ def soaks(seed: int) -> list[Soak]:
             [Run(8, [release], label=release) for release in ("1.3", "1.4")],
             [history(), BOTO3, *QEMU_IO, *debian("nbdcopy:libnbd-bin"), disk(4)],
         ),
-        Soak("library", "", "Checks that the library has every public member of release 1.4.", [Run(3)], [history()]),
+        Soak(
+            "library", "", "Checks that the library has every public member of the last release.", [Run(3)], [history()]
+        ),
         Soak(
             "upgraded-guest",
             "[SEED]",
@@ -157,6 +176,7 @@ def soaks(seed: int) -> list[Soak]:
             "Puts a real cluster under 'storage fault run chaos': by default for 30 minutes.",
             quarters(2),
             [disk(13)],
+            is_search=True,
         ),
         Soak(
             "incidents",
@@ -292,6 +312,14 @@ def soaks(seed: int) -> list[Soak]:
             ],
         ),
         Soak(
+            "nbd-guest",
+            "",
+            "Debian 13's QEMU copies a disk image while an OSD is killed. Its guest makes file systems and verifies "
+            "them by NBD: plain, with TLS, and with each form of the Proxmox plugin's options.",
+            [Run(6, variables={"STORAGE_TEST_CLIENTS": "debian-13"})],
+            [*LINUX_GUEST, *debian("perl"), disk(9)],
+        ),
+        Soak(
             "counts",
             "[ROUNDS]",
             "Two NVMe/TCP hosts count by compare-and-write through two gateways, which are killed and stopped: by "
@@ -374,5 +402,6 @@ def soaks(seed: int) -> list[Soak]:
             "default for 60 minutes.",
             quarters(4),
             [disk(9)],
+            is_search=True,
         ),
     ]

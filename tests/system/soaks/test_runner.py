@@ -1,4 +1,4 @@
-"""Tests 'tests/soak all' with fake soaks, and its table against tests/soak. .ci/lint runs these."""
+"""Tests 'tests/soak release' and 'all' with fake soaks, and its table against tests/soak. .ci/lint runs these."""
 
 import json
 import os
@@ -34,8 +34,8 @@ FAKE = """
 
 def fake_soaks(seed: int) -> list[Soak]:
     return [
-        Soak("slow", "", "", [Run(30, [seed]), Run(30, [os.environ.get("SECOND", "second")])]),
-        Soak("middle", "", "", [Run(2, limit=float(os.environ.get("LIMIT", 1)))]),
+        Soak("slow", "", "", [Run(30, [seed]), Run(30, [os.environ.get("SECOND", "second")])], is_search=True),
+        Soak("middle", "", "", [Run(2, [seed] * ("SEEDED" in os.environ), limit=float(os.environ.get("LIMIT", 1)))]),
         Soak("quick", "", "", [Run(1)], [variable("TOOL", "the tool's manual")]),
     ]
 
@@ -43,10 +43,11 @@ def fake_soaks(seed: int) -> list[Soak]:
 class RunnerTests(unittest.TestCase):
     def setUp(self) -> None:
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.mode = "all"
         self.variables = {"SOAK_DIR": str(self.folder), "FAKES": str(self.folder), "TOOL": "there"}
 
     def start(self, *arguments: str) -> subprocess.Popen[str]:
-        command = [sys.executable, "-B", "-m", __name__, *arguments]
+        command = [sys.executable, "-B", "-m", __name__, self.mode, *arguments]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
         process = subprocess.Popen(command, cwd=ROOT / "tests/system", env=os.environ | self.variables, **pipes)
         self.enterContext(process)
@@ -84,6 +85,19 @@ class RunnerTests(unittest.TestCase):
         again = self.take_calls()
         self.assertEqual(4, len(again))
         self.assertNotEqual(first[2], again[2])
+
+    def test_a_release_has_no_search_and_always_the_same_seeds_and_results_of_its_own(self) -> None:
+        self.variables["SEEDED"] = "yes"
+        self.all(code=0)
+        self.take_calls()
+        self.mode = "release"
+        (self.folder / "middle.fails").touch()
+        self.assertIn("1 passed, 1 failed, 0 could not run, 0 not run", self.all(code=1))
+        (self.folder / "middle.fails").unlink()
+        self.assertIn("2 passed, 0 failed", self.all(code=0))
+        self.all("--restart", code=0)
+        self.assertEqual(["quick", "middle 1", "middle 1", "quick", "middle 1"], self.take_calls())
+        self.assertIn("'release' has no soak called slow", self.all("slow", code=2))
 
     def test_a_signal_ends_the_part_with_its_daemons_and_the_next_call_goes_on(self) -> None:
         (self.folder / "middle.hangs").touch()
@@ -174,6 +188,10 @@ class TableTests(unittest.TestCase):
         names = [part.name for soak in soaks for part in soak.parts([])]
         self.assertCountEqual(set(names), names)
 
+    def test_the_search_has_every_fuzzer(self) -> None:
+        sources = "".join(file.read_text() for file in ROOT.glob("tests/Storage.EndToEnd.Tests/Fuzz/**/*.cs"))
+        self.assertCountEqual(re.findall(r'Trait\("Port", "(.*?)"\)', sources), table.FUZZED_PORTS)
+
     def test_every_planted_bug_is_run_once(self) -> None:
         runs = next(soak.runs for soak in table.soaks(1) if soak.name == "mutations")
         bugs = [patch.stem for patch in ROOT.glob("tests/mutations/*.patch")]
@@ -186,4 +204,4 @@ class TableTests(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    sys.exit(runner.main(sys.argv[1:], fake_soaks, ["sh", "-c", FAKE, "fake"]))
+    sys.exit(runner.main(sys.argv[1], sys.argv[2:], fake_soaks, ["sh", "-c", FAKE, "fake"]))
