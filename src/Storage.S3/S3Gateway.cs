@@ -469,6 +469,12 @@ public sealed partial class S3Gateway
             context.Response.Headers[name] = value;
         }
 
+        // The length of a refused upload may be wrong or missing. The rest of its data would then pass for requests.
+        if (context.Request.Method is "PUT" or "POST" && !HttpProtocol.IsHttp2(context.Request.Protocol))
+        {
+            context.Response.Headers.Connection = "close";
+        }
+
         if (unopened is not null)
         {
             CorsRules.Write(context, unopened);

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 using Storage.Coding;
@@ -12,6 +13,8 @@ namespace Storage.S3.Tests;
 /// <summary>Additional checksums, of single uploads and of objects in parts.</summary>
 public sealed class ChecksumTests(GatewayFixture gateway) : IClassFixture<GatewayFixture>
 {
+    private const string SignedTrailer = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER";
+
     [Theory]
     [InlineData("CRC32", "y/Q5Jg==")]
     [InlineData("CRC32C", "4waSgw==")]
@@ -210,6 +213,74 @@ public sealed class ChecksumTests(GatewayFixture gateway) : IClassFixture<Gatewa
         );
         Assert.Equal(Sum("CRC32", "parts"u8.ToArray()), done.ChecksumCRC32);
         Assert.Equal("parts", await gateway.GetAsync(bucket, "k"));
+    }
+
+    [Fact]
+    public async Task TheSdkSignsItsTrailer()
+    {
+        string bucket = await gateway.NewBucketAsync();
+        byte[] content = RandomNumberGenerator.GetBytes(200_001);
+        using AmazonS3Client client = gateway.NewClient(gateway.User.Keys[0].AccessKey, gateway.User.Keys[0].SecretKey);
+        string way = "";
+        client.AfterResponseEvent += (_, answer) =>
+            way = ((WebServiceResponseEventArgs)answer).RequestHeaders["x-amz-content-sha256"];
+        PutObjectResponse stored = await client.PutObjectAsync(
+            new PutObjectRequest
+            {
+                BucketName = bucket,
+                Key = "k",
+                InputStream = new MemoryStream(content),
+            }
+        );
+        Assert.Equal((SignedTrailer, Sum("CRC32", content)), (way, stored.ChecksumCRC32));
+        Assert.Equal(content, await gateway.GetBytesAsync(bucket, "k"));
+    }
+
+    [Theory]
+    [InlineData("\r\n", true, 200)] // AWS's SDKs
+    [InlineData("\n\r\n", true, 200)] // MinIO's SDK for Go
+    [InlineData("\n\r\n", false, 403)]
+    public async Task ASignedTrailerMayHaveAnEmptyLineBeforeItsSignature(string lineEnd, bool isIntact, int status)
+    {
+        string bucket = await gateway.NewBucketAsync();
+        using WireClient client = await WireClient.ConnectAsync(gateway);
+        string trailer = "x-amz-checksum-crc32c:4waSgw==";
+        string[] headers =
+        [
+            "x-amz-trailer: x-amz-checksum-crc32c",
+            "x-amz-decoded-content-length: 9",
+            "Transfer-Encoding: chunked",
+        ];
+        string head = client.HeadOf("PUT", $"/{bucket}/k", null, headers, payload: SignedTrailer);
+        string body =
+            $"9;chunk-signature={client.SignNext("PAYLOAD", "", "123456789")}\r\n123456789\r\n"
+            + $"0;chunk-signature={client.SignNext("PAYLOAD", "", "")}\r\n{trailer}{lineEnd}"
+            + $"x-amz-trailer-signature:{client.SignNext("TRAILER", isIntact ? trailer + "\n" : "")}\r\n\r\n";
+        await client.SendAsync(Encoding.ASCII.GetBytes($"{head}{body.Length:x}\r\n{body}\r\n0\r\n\r\n"));
+        Assert.Equal(status, (await client.ReadAsync()).Status);
+        WireAnswer stored = await WireClient.SendAsync(gateway, "GET", $"/{bucket}/k");
+        Assert.Equal(isIntact, stored.Text == "123456789");
+    }
+
+    [Theory]
+    [InlineData("x-amz-checksum-adler32", "adler32", 501)]
+    [InlineData("x-amz-checksum-crc32c,x-amz-checksum-adler32", "adler32", 400)]
+    [InlineData("x-amz-checksum-crc32c", "sha1", 400)]
+    [InlineData("", "crc32c", 400)]
+    public async Task ATrailersChecksumThatIsNotCheckedIsRefusedByName(string announced, string named, int status)
+    {
+        string bucket = await gateway.NewBucketAsync();
+        using WireClient client = await WireClient.ConnectAsync(gateway);
+        string body =
+            $"9\r\n123456789\r\n0\r\nx-amz-checksum-crc32c:4waSgw==\r\nx-amz-checksum-{named}:AAAAAA==\r\n\r\n";
+        string[] headers = [$"x-amz-trailer: {announced}", "x-amz-decoded-content-length: 9"];
+        const string Way = "STREAMING-UNSIGNED-PAYLOAD-TRAILER";
+        string head = client.HeadOf("PUT", $"/{bucket}/k", body.Length, headers, payload: Way);
+        await client.SendAsync(Encoding.ASCII.GetBytes(head + body));
+        WireAnswer answer = await client.ReadAsync();
+        Assert.Equal(status, answer.Status);
+        Assert.Contains(named, answer.Text, StringComparison.Ordinal);
+        Assert.Equal(404, await WireClient.StatusAsync(gateway, "GET", $"/{bucket}/k"));
     }
 
     private static string Sum(string algorithm, byte[] data)

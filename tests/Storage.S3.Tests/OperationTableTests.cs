@@ -177,6 +177,7 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
     [InlineData("x-amz-storage-class: STANDARD", "")]
     [InlineData("x-amz-tagging:", "")]
     [InlineData("x-amz-server-side-encryption-bucket-key-enabled: true", "")]
+    [InlineData("x-amz-object-annotation-directive: EXCLUDE", "")]
     [InlineData("x-amz-means-nothing: yes", "")]
     [InlineData("x-amz-sdk-checksum-algorithm: CRC32", "?x-id=PutObject")]
     [InlineData("x-amz-request-payer: requester", "?x-whatever=else")]

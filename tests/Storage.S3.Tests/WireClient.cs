@@ -22,6 +22,7 @@ internal sealed class WireClient : IDisposable
     private readonly NetworkStream _stream;
     private readonly GatewayFixture _gateway;
     private readonly List<byte> _read = [];
+    private (string Date, string Signature) _last = ("", "");
 
     private WireClient(GatewayFixture gateway, TcpClient socket)
     {
@@ -76,6 +77,16 @@ internal sealed class WireClient : IDisposable
         long length,
         string[]? headers = null,
         string? host = null
+    ) => SendAsync(Encoding.UTF8.GetBytes(HeadOf(method, target, length, headers, host)));
+
+    /// <summary>Signs a request's head. It has no Content-Length if the length is null.</summary>
+    internal string HeadOf(
+        string method,
+        string target,
+        long? length,
+        string[]? headers = null,
+        string? host = null,
+        string payload = "UNSIGNED-PAYLOAD"
     )
     {
         string date = DateTime.UtcNow.ToString("yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture);
@@ -83,15 +94,20 @@ internal sealed class WireClient : IDisposable
         [
             $"host: {host ?? _gateway.Endpoint.Authority}",
             $"x-amz-date: {date}",
-            "x-amz-content-sha256: UNSIGNED-PAYLOAD",
+            $"x-amz-content-sha256: {payload}",
             .. headers ?? [],
         ];
-        string authorization = Authorize(method, target, date, all);
-        string head =
-            $"{method} {target} HTTP/1.1\r\n{string.Join("\r\n", all)}\r\n"
-            + $"Content-Length: {length}\r\nAuthorization: {authorization}\r\n\r\n";
-        return SendAsync(Encoding.UTF8.GetBytes(head));
+        string authorization = Authorize(method, target, date, all, payload);
+        return $"{method} {target} HTTP/1.1\r\n{string.Join("\r\n", all)}\r\n"
+            + (length is null ? "" : $"Content-Length: {length}\r\n")
+            + $"Authorization: {authorization}\r\n\r\n";
     }
+
+    /// <summary>Signs a chunk or a trailer of the request that was signed last.</summary>
+    /// <param name="kind">PAYLOAD or TRAILER.</param>
+    /// <param name="texts">Those whose hashes are signed.</param>
+    internal string SignNext(string kind, params string[] texts) =>
+        Sign($"AWS4-HMAC-SHA256-{kind}", _last.Date, [_last.Signature, .. texts.Select(HashOf)]);
 
     internal Task SendAsync(byte[] data) => _stream.WriteAsync(data).AsTask();
 
@@ -129,6 +145,22 @@ internal sealed class WireClient : IDisposable
     /// <summary>Waits until an answer begins.</summary>
     internal async Task ExpectBeginningAsync() =>
         Assert.True(await MoreAsync(), "the connection ended before an answer came");
+
+    /// <summary>Reads all that comes until the gateway ends the connection.</summary>
+    internal async Task<string> ReadRestAsync()
+    {
+        try
+        {
+            while (await MoreAsync()) { }
+        }
+        catch (IOException e)
+            when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionReset })
+        {
+            // A connection ends like this if its server has left bytes unread.
+        }
+
+        return Encoding.UTF8.GetString([.. _read]);
+    }
 
     public void Dispose() => _socket.Dispose();
 
@@ -186,13 +218,18 @@ internal sealed class WireClient : IDisposable
         return -1;
     }
 
+    private static string ScopeOf(string date) => $"{date[..8]}/us-east-1/s3/aws4_request";
+
+    private static string HashOf(string text) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
+
     private static (string Name, string Value) Split(string header)
     {
         int colon = header.IndexOf(':', StringComparison.Ordinal);
         return (header[..colon].ToLowerInvariant(), header[(colon + 1)..].Trim());
     }
 
-    private string Authorize(string method, string target, string date, string[] headers)
+    private string Authorize(string method, string target, string date, string[] headers, string payload)
     {
         (string Name, string Value)[] signed =
         [
@@ -212,18 +249,23 @@ internal sealed class WireClient : IDisposable
                     .OrderBy(part => part.Split('=')[0], StringComparer.Ordinal);
         string canonical =
             $"{method}\n{parts[0]}\n{string.Join('&', parameters)}\n"
-            + $"{string.Concat(signed.Select(header => $"{header.Name}:{header.Value}\n"))}\n{names}\nUNSIGNED-PAYLOAD";
-        string scope = $"{date[..8]}/us-east-1/s3/aws4_request";
-        string hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(canonical)));
-        string text = $"AWS4-HMAC-SHA256\n{date}\n{scope}\n{hash}";
+            + $"{string.Concat(signed.Select(header => $"{header.Name}:{header.Value}\n"))}\n{names}\n{payload}";
+        string signature = Sign("AWS4-HMAC-SHA256", date, [HashOf(canonical)]);
+        string credential = $"{_gateway.User.Keys[0].AccessKey}/{ScopeOf(date)}";
+        return $"AWS4-HMAC-SHA256 Credential={credential}, SignedHeaders={names}, Signature={signature}";
+    }
+
+    private string Sign(string algorithm, string date, string[] lines)
+    {
+        string scope = ScopeOf(date);
+        string text = string.Join('\n', [algorithm, date, scope, .. lines]);
         byte[] key = Encoding.UTF8.GetBytes("AWS4" + _gateway.User.Keys[0].SecretKey);
         foreach (string part in scope.Split('/'))
         {
             key = HMACSHA256.HashData(key, Encoding.UTF8.GetBytes(part));
         }
 
-        string signature = Convert.ToHexStringLower(HMACSHA256.HashData(key, Encoding.UTF8.GetBytes(text)));
-        string credential = $"{_gateway.User.Keys[0].AccessKey}/{scope}";
-        return $"AWS4-HMAC-SHA256 Credential={credential}, SignedHeaders={names}, Signature={signature}";
+        _last = (date, Convert.ToHexStringLower(HMACSHA256.HashData(key, Encoding.UTF8.GetBytes(text))));
+        return _last.Signature;
     }
 }

@@ -11,7 +11,7 @@ namespace Storage.S3.Authentication;
 /// or for our own record.</summary>
 public sealed class ChecksumVerifier : IDisposable
 {
-    private const string Prefix = "x-amz-checksum-";
+    internal const string Prefix = "x-amz-checksum-";
     private readonly IncrementalHash? _hash;
     private readonly NonCryptographicHashAlgorithm? _xxHash;
     private readonly ReflectedCrc? _crc;

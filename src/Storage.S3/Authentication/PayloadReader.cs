@@ -367,8 +367,7 @@ public sealed class PayloadReader : IDisposable
     {
         var signedText = new StringBuilder();
         string signature = "";
-        string line;
-        while ((line = await ReadLineAsync(cancellation, endAllowed: true)).Length > 0)
+        while (await ReadTrailerLineAsync(hasSignature: signature.Length > 0, cancellation) is { Length: > 0 } line)
         {
             int colon = line.IndexOf(':', StringComparison.Ordinal);
             if (colon <= 0 || signedText.Length > LongestLine)
@@ -389,6 +388,13 @@ public sealed class PayloadReader : IDisposable
             {
                 Checksum.Expected = IsNewOrSame(Checksum, value) ? value : throw new S3Exception(S3Error.BadDigest);
             }
+            else if (name.StartsWith(ChecksumVerifier.Prefix, StringComparison.Ordinal))
+            {
+                throw new S3Exception(
+                    S3Error.InvalidRequest,
+                    $"The trailer {name} was not checked. x-amz-trailer has to name it, and no other checksum."
+                );
+            }
         }
 
         if (_request.Payload == PayloadMode.SignedChunksWithTrailer)
@@ -404,6 +410,15 @@ public sealed class PayloadReader : IDisposable
                 );
             }
         }
+    }
+
+    // MinIO's SDK for Go puts an empty line between the checksum and the trailer's signature.
+    private async ValueTask<string> ReadTrailerLineAsync(bool hasSignature, CancellationToken cancellation)
+    {
+        string line = await ReadLineAsync(cancellation, endAllowed: true);
+        return line.Length == 0 && !hasSignature && _request.Payload == PayloadMode.SignedChunksWithTrailer
+            ? await ReadLineAsync(cancellation, endAllowed: true)
+            : line;
     }
 
     // A trailer may be unsigned, so it never takes the place of a checksum in the signed headers.

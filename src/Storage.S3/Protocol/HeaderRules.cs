@@ -41,6 +41,7 @@ internal static class HeaderRules
         ["x-amz-bucket-object-lock-enabled"] = ["false"],
         ["x-amz-bypass-governance-retention"] = ["false"],
         ["x-amz-checksum-mode"] = [], // only reads have a checksum to add
+        ["x-amz-object-annotation-directive"] = ["COPY", "EXCLUDE"], // no object has annotations
     };
 
     // What describes a new object. Some tools send it with every request, or with each part of an upload.

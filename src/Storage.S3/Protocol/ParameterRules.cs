@@ -16,7 +16,7 @@ internal static class ParameterRules
     private const string UnservedOfKey =
         "annotation encryption lambdaArn renameObject restore select select-type torrent";
     private const string UnservedOfBucket =
-        "abac analytics max-directory-buckets metadataConfiguration metadataInventoryTable "
+        "abac analytics max-directory-buckets metadataAnnotationTable metadataConfiguration metadataInventoryTable "
         + "metadataJournalTable metadataTable metrics replication-check replication-metrics replication-reset "
         + "replication-reset-status session";
 
