@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
@@ -13,6 +14,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class ShareTests(ClusterFixture cluster)
 {
     [FactWith("nfs-cp", "nfs-ls")]
+    [Trait("Clients", "both")]
     public async Task FilesOutliveAKilledGatewayAndComeBackFromASnapshotAndFromABackup()
     {
         await cluster.WholeAsync();
@@ -65,9 +67,16 @@ public sealed class ShareTests(ClusterFixture cluster)
         );
         byte[] fragments = [.. Words(12), .. ping[..12], .. Words(0x8000_001C), .. ping[12..]];
         Assert.Equal(pong, await TryExchangeAsync(port, fragments, pong.Length));
+        Assert.Equal(pong, await TryExchangeAsync(port, [.. Words(40), .. ping, .. Words(0x8000_0000)], pong.Length));
         foreach (
             byte[] broken in (byte[][])
-                [Words(0xFFFF_FFFF, 1), Words(0, 0), Words(0x8000_0004, 7), [.. "GET / HTTP/1.1\r\n\r\n"u8]]
+                [
+                    Words(0xFFFF_FFFF, 1),
+                    Words(0, 0),
+                    Words(0x8000_0000),
+                    Words(0x8000_0004, 7),
+                    [.. "GET / HTTP/1.1\r\n\r\n"u8],
+                ]
         )
         {
             Assert.Empty((await TryExchangeAsync(port, broken, 1))!);
@@ -111,6 +120,78 @@ public sealed class ShareTests(ClusterFixture cluster)
         Assert.Equal(accepted, (await ExchangeAsync(four, Call(4, 1), 16))[4..]);
         (await cluster.StorageAsync("share", "rm", "late", "--force", "--now")).Expect();
     }
+
+    [FactWith("nfs-cp", "nfs-ls")]
+    public async Task ARemovalInTheDataOfARefusedCallDoesNotRun()
+    {
+        const uint Nfs = 100_003;
+        const uint Write = 7;
+        await cluster.WholeAsync();
+        string file = cluster.TempFile("victim");
+        await TestFiles.RandomAsync(file, 1000, 8);
+        NfsFiles share = await FilesAsync("share create refusing --size 32MiB --allow 127.0.0.1".Split(' '));
+        await share.PutAsync(file, "victim");
+        using JsonDocument info = await cluster.JsonAsync("share", "info", "refusing");
+        int port = info.RootElement.GetProperty("port").GetInt32();
+        using var kept = new TcpClient();
+        await kept.ConnectAsync(IPAddress.Loopback, port);
+        byte[] root = (await CallAsync(kept, Record(1, 100_005, 1, Opaque("/"u8))))[28..^8];
+        byte[] removal = Record(2, Nfs, 12, [.. root, .. Opaque("victim"u8)]);
+        byte[] Removals(int bytes) => [.. Enumerable.Repeat(removal, bytes / removal.Length).SelectMany(one => one)];
+
+        // Short calls are taken from the receive buffer, and long ones get a buffer of their own.
+        uint id = 2;
+        foreach (byte[] data in (byte[][])[Removals(1000), Removals(1 << 20)])
+        {
+            byte[] rest = [.. Words(0, 0, (uint)data.Length, 2), .. Opaque(data)];
+            await RefusedAsync(Record(++id, Nfs, Write, [.. root, .. rest]), 0, 0, 0, 0, 21); // it is a folder
+            await RefusedAsync(Record(++id, Nfs, Write, [.. Opaque("none"u8), .. rest]), 0, 0, 0, 0, 10_001); // no handle
+            await RefusedAsync(Record(++id, Nfs, Write, [.. root, .. Words(0, 0, 1, 9), .. data]), 0, 0, 0, 4); // garbage
+            await RefusedAsync(Record(++id, Nfs, 99, data), 0, 0, 0, 3); // an unknown procedure
+            await RefusedAsync(Record(++id, 100_227, 1, data), 0, 0, 0, 1); // an unknown program
+            await RefusedAsync(Record(++id, Nfs, Write, data, flavor: 6), 1, 1, 2); // Kerberos
+        }
+
+        // These end their connections: a record and a fragment that are too long, an empty fragment, and no call.
+        byte[] first = Removals(1 << 20);
+        foreach (
+            byte[] start in (byte[][])
+                [Words(0x8020_0000), [.. Opaque(first), .. Words(0x8010_0000)], Words(0), Words(0x8000_0008, 1, 1)]
+        )
+        {
+            Assert.Empty((await TryExchangeAsync(port, [.. start, .. Removals(1000)], 1))!);
+        }
+
+        await share.AssertSameAsync(file, "victim");
+
+        // As a call of its own, the same bytes do remove it.
+        Assert.Equal(Words(2, 1, 0, 0, 0, 0, 0), (await CallAsync(kept, removal))[..28]);
+        Assert.DoesNotContain("victim", await share.ListAsync(""), StringComparison.Ordinal);
+        (await cluster.StorageAsync("share", "rm", "refusing", "--force", "--now")).Expect();
+
+        async Task RefusedAsync(byte[] call, params uint[] refusal)
+        {
+            byte[] wanted = Words([id, 1, .. refusal]);
+            Assert.Equal(wanted, (await CallAsync(kept, call)).Take(wanted.Length));
+        }
+    }
+
+    // The record of a call of version 3, by default without credentials.
+    private static byte[] Record(uint id, uint program, uint procedure, byte[] arguments, uint flavor = 0) =>
+        [
+            .. Words(0x8000_0028 + (uint)arguments.Length, id, 0, 2, program, 3, procedure, flavor, 0, 0, 0),
+            .. arguments,
+        ];
+
+    private static async Task<byte[]> CallAsync(TcpClient client, byte[] record) =>
+        await ExchangeAsync(
+            client,
+            [],
+            BinaryPrimitives.ReadInt32BigEndian(await ExchangeAsync(client, record, 4)) & int.MaxValue
+        );
+
+    private static byte[] Opaque(ReadOnlySpan<byte> bytes) =>
+        [.. Words((uint)bytes.Length), .. bytes, .. new byte[-bytes.Length & 3]];
 
     private static byte[] Words(params uint[] words) =>
         [.. words.SelectMany(word => BitConverter.GetBytes(word).Reverse())];

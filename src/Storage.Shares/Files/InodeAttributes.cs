@@ -33,11 +33,14 @@ public sealed record NewAttributes
     /// <summary>The time of the last change of content.</summary>
     public NewTime? Modified { get; init; }
 
+    /// <summary>The time of creation, in nanoseconds since 1970 UTC.</summary>
+    public long? Born { get; init; }
+
     /// <summary>Why POSIX does not let a caller set these; the size is not judged.</summary>
     internal FileError Refusal(FileCaller caller, in Inode file)
     {
         bool needsOwner =
-            Mode is not null || (User ?? Group ?? Accessed?.Nanoseconds ?? Modified?.Nanoseconds) is not null;
+            Mode is not null || (User ?? Group ?? Born ?? Accessed?.Nanoseconds ?? Modified?.Nanoseconds) is not null;
         bool givesAway =
             (User is { } user && user != file.User)
             || (Group is { } group && group != file.Group && !caller.IsInGroup(group));
@@ -58,6 +61,7 @@ public sealed record NewAttributes
             Mode = (Mode & allowed) ?? file.Mode,
             Accessed = Accessed is { } accessed ? accessed.Nanoseconds ?? now : file.Accessed,
             Modified = Modified is { } modified ? modified.Nanoseconds ?? now : file.Modified,
+            Born = Born ?? file.Born,
         };
     }
 }

@@ -54,6 +54,14 @@ internal sealed class RpcStream
 
         uint mark = BinaryPrimitives.ReadUInt32BigEndian(data.Span);
         (bool isLast, int length) = (mark >> 31 != 0, (int)(mark & int.MaxValue));
+        if (length == 0 && isLast && _record.Buffer is not null)
+        {
+            // Sun's RPC library ends a call like this if the call has just filled its buffer.
+            _isLastFragment = true;
+            OnPayload();
+            return MarkBytes;
+        }
+
         if (length == 0 || length > RpcLimits.LongestRecord - _record.Length)
         {
             Fail($"a call has no bytes, or more than {RpcLimits.LongestRecord}");

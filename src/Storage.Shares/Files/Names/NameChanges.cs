@@ -230,9 +230,9 @@ public sealed class NameChanges
         }
 
         (totals with { NextNumber = totals.NextNumber + 1, Files = totals.Files + 1 }).Write(transaction);
-        file = InodeTable.WithInline(transaction, wanted.Attributes.ApplyTo(file, caller, file.Born), wanted.Target);
+        file = InodeTable.WithInline(transaction, wanted.Attributes.ApplyTo(file, caller, file.Changed), wanted.Target);
         file = file.IsDirectory ? file with { Mode = file.Mode | (parent.Mode & Inode.SetGroup) } : file;
-        return AddName(transaction, parent, name, file, file.Born);
+        return AddName(transaction, parent, name, file, file.Changed);
     }
 
     private Inode NewInode(ulong number, FileCaller caller, in Inode parent, NewFile wanted)

@@ -10,6 +10,7 @@ internal readonly record struct AttributeSet(UInt128 Bits)
             Nfs4Attribute.User,
             Nfs4Attribute.Group,
             Nfs4Attribute.SetAccessed,
+            Nfs4Attribute.Born, // macOS sets it on new files if the server has it
             Nfs4Attribute.SetModified
         );
 

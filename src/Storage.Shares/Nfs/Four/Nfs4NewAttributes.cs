@@ -35,6 +35,7 @@ internal static class Nfs4NewAttributes
                         Accessed = accessed,
                     }
                     : null,
+                Nfs4Attribute.Born => ReadInstant(from) is { } born ? attributes with { Born = born } : null,
                 _ => ReadTime(from) is { } modified ? attributes with { Modified = modified } : null,
             };
             if (next is null)
@@ -58,8 +59,12 @@ internal static class Nfs4NewAttributes
 
     private static NewTime? ReadTime(XdrReader from) =>
         !from.ReadBoolean() ? new NewTime(null)
-        : ((long)from.ReadUInt64(), from.ReadUInt32()) is var (seconds, nanoseconds)
-        && nanoseconds < NfsValues.NanosecondsPerSecond
-            ? new NewTime(NfsValues.Join(seconds, nanoseconds))
+        : ReadInstant(from) is { } instant ? new NewTime(instant)
         : null;
+
+    private static long? ReadInstant(XdrReader from) =>
+        ((long)from.ReadUInt64(), from.ReadUInt32()) is var (seconds, nanoseconds)
+        && nanoseconds < NfsValues.NanosecondsPerSecond
+            ? NfsValues.Join(seconds, nanoseconds)
+            : null;
 }
