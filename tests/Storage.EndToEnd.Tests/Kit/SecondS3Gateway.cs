@@ -7,19 +7,20 @@ namespace Storage.EndToEnd.Tests.Kit;
 public sealed class SecondS3Gateway : IDisposable
 {
     private readonly ClusterFixture _cluster;
+    private readonly string[] _options;
     private Process _process;
 
-    private SecondS3Gateway(ClusterFixture cluster)
+    private SecondS3Gateway(ClusterFixture cluster, string[] options)
     {
-        _cluster = cluster;
+        (_cluster, _options) = (cluster, options);
         _process = Begin();
     }
 
     public string Address => $"127.0.0.1:{_cluster.PortBase + 60}";
 
-    public static async Task<SecondS3Gateway> StartAsync(ClusterFixture cluster)
+    public static async Task<SecondS3Gateway> StartAsync(ClusterFixture cluster, params string[] options)
     {
-        var gateway = new SecondS3Gateway(cluster);
+        var gateway = new SecondS3Gateway(cluster, options);
         await gateway.ListensAsync();
         return gateway;
     }
@@ -50,7 +51,7 @@ public sealed class SecondS3Gateway : IDisposable
     private Process Begin() =>
         Process.Start(
             Path.Combine(_cluster.Root, "cluster/storage"),
-            ["s3", "run", "--data", _cluster.Data, "--listen", Address, "--log-level", "Error"]
+            ["s3", "run", "--data", _cluster.Data, "--listen", Address, "--log-level", "Error", .. _options]
         );
 
     private Task ListensAsync() => _cluster.WaitAsync($"a gateway at {Address}", async () =>
