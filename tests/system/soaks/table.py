@@ -225,8 +225,9 @@ def soaks(seed: int) -> list[Soak]:
             "map",
             "[CHECK…]",
             "A Linux guest maps volumes by ublk, NVMe/TCP and NBD while their servers are killed, mounts one at "
-            "boot, and shuts down under the CSI driver's disks. tests/system/mapped-volumes has the checks.",
-            [Run(25)],
+            "boot, uses a share by each version of NFS, and shuts down under the CSI driver's disks. "
+            "tests/system/mapped-volumes has the checks.",
+            [Run(27)],
             [*LINUX_GUEST, disk(7)],
         ),
         Soak(
