@@ -144,9 +144,11 @@ public sealed class ShareTests(ClusterFixture cluster)
         foreach (byte[] data in (byte[][])[Removals(1000), Removals(1 << 20)])
         {
             byte[] rest = [.. Words(0, 0, (uint)data.Length, 2), .. Opaque(data)];
-            await RefusedAsync(Record(++id, Nfs, Write, [.. root, .. rest]), 0, 0, 0, 0, 21); // it is a folder
-            await RefusedAsync(Record(++id, Nfs, Write, [.. Opaque("none"u8), .. rest]), 0, 0, 0, 0, 10_001); // no handle
-            await RefusedAsync(Record(++id, Nfs, Write, [.. root, .. Words(0, 0, 1, 9), .. data]), 0, 0, 0, 4); // garbage
+
+            // Writes to a folder, to no handle, and with arguments that cannot be decoded.
+            await RefusedAsync(Record(++id, Nfs, Write, [.. root, .. rest]), 0, 0, 0, 0, 21);
+            await RefusedAsync(Record(++id, Nfs, Write, [.. Opaque("none"u8), .. rest]), 0, 0, 0, 0, 10_001);
+            await RefusedAsync(Record(++id, Nfs, Write, [.. root, .. Words(0, 0, 1, 9), .. data]), 0, 0, 0, 4);
             await RefusedAsync(Record(++id, Nfs, 99, data), 0, 0, 0, 3); // an unknown procedure
             await RefusedAsync(Record(++id, 100_227, 1, data), 0, 0, 0, 1); // an unknown program
             await RefusedAsync(Record(++id, Nfs, Write, data, flavor: 6), 1, 1, 2); // Kerberos

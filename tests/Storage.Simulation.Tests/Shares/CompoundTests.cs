@@ -191,6 +191,25 @@ public sealed class CompoundTests
             Assert.Equal([1, 1], RestOf(reply.Skip(Code.SecurityInfo)));
         });
 
+    [Fact]
+    public void AClientLearnsWhichOfItsStatesAreValid() =>
+        _world.Run(async () =>
+        {
+            Nfs4Mount mount = _world.Mount("client");
+            (MountedFile open, MountedFile closed) = (
+                await mount.OpenAsync(null, "a"),
+                await mount.OpenAsync(null, "b")
+            );
+            StateId ended = closed.State;
+            await mount.CloseAsync(closed);
+
+            using Nfs4Reply reply = await mount.Connection.RunAsync(request =>
+                ended.Write(open.State.Write(request.Add(Code.TestStateId).Write(2)))
+            );
+
+            Assert.Equal([2, 0, (uint)NfsStatus.BadStateId], RestOf(reply.Skip(Code.TestStateId)));
+        });
+
     // A program's number, and one credential of AUTH_SYS for root.
     private static void WriteCallback(XdrWriter to) =>
         to.Write(0x4000_0000).Write(1).Write(1).Write(1_700_000_000).Write(0).WriteHyper(0).Write(0);
