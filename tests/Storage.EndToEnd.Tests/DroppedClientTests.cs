@@ -12,7 +12,7 @@ namespace Storage.EndToEnd.Tests;
 [Collection(ClusterCollection.Name)]
 public sealed class DroppedClientTests(ClusterFixture cluster)
 {
-    private static readonly byte[] s_garbage = [.. Enumerable.Repeat((byte)0xAB, 64)];
+    private static readonly byte[] s_garbage = [.. Enumerable.Repeat((byte)0xAB, 2048)];
 
     [Fact]
     [Trait("Length", "long")]
@@ -59,7 +59,9 @@ public sealed class DroppedClientTests(ClusterFixture cluster)
                 await BreakProtocolAsync(server, greeting, answer);
             }
 
-            await cluster.WaitForCheckAsync("CLIENT_DROPPED");
+            await cluster.WaitAsync(named, async () =>
+                (await cluster.Admin.StatusAsync(new())).Checks.Any(check => check.Code == "CLIENT_DROPPED")
+            );
             string health = (await cluster.StorageAsync("health", "--detail")).Output;
             Assert.Matches($@"(?m)nbd\.\S+: {named}[^)]*\)$", health);
             await cluster.StopAsync("nbd.0"); // a new process knows of no drops
