@@ -42,9 +42,19 @@ internal sealed class TextExchange(ITargetProvider targets, PduWriter writer, st
         if (isComplete && _unsent.IsEmpty)
         {
             var answers = new List<(string, string)>();
-            foreach ((string key, string value) in _request.Take())
+            OrderedDictionary<string, string> keys = _request.Take();
+            foreach ((string key, string value) in keys)
             {
                 answers.AddRange(key == SendTargets ? await ListAsync(value, cancellation) : Renegotiate(key, value));
+            }
+
+            // Linux's target rejects the PDU of a request that asks for nothing valid. libiscsi counts on that: it
+            // takes an answer that lists no targets, but has other keys, for a broken connection.
+            if (keys.Count > 0 && answers.Count(IsRefusal) == keys.Count)
+            {
+                _open = null;
+                writer.Reject(new PduHeader(request), RejectReason.ProtocolError);
+                return;
             }
 
             _unsent = TextKeys.Encode(answers);
@@ -52,6 +62,9 @@ internal sealed class TextExchange(ITargetProvider targets, PduWriter writer, st
 
         SendNextPart(taskTag, mayEnd: isComplete && (request[1] & PduHeader.Final) != 0);
     }
+
+    private static bool IsRefusal((string Key, string Value) answer) =>
+        answer is (_, OperationalKeys.NotUnderstood) or (SendTargets, OperationalKeys.Reject);
 
     private void SendNextPart(uint taskTag, bool mayEnd)
     {

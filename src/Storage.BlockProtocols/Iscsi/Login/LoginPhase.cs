@@ -206,8 +206,8 @@ internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
     {
         foreach ((string key, string offer) in keys)
         {
-            // Some hosts repeat their names in each stage. Only the first request's count.
-            if (key is "InitiatorName" or "TargetName" or "SessionType" || Authentication.Owns(key))
+            // Some hosts, such as libiscsi, repeat their names in each stage. Only the first request's count.
+            if (key is "InitiatorName" or "InitiatorAlias" or "TargetName" or "SessionType" || Authentication.Owns(key))
             {
                 continue;
             }

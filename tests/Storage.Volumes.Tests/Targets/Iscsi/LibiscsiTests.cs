@@ -1,35 +1,37 @@
 using System.Diagnostics;
-using System.Text;
 using System.Text.RegularExpressions;
 using Storage.Gateway;
 using Storage.Tests.Kit.Tools;
 using Storage.Volumes;
 using Xunit;
 using Xunit.Abstractions;
+using static Storage.Targets.Tests.OutsideClient;
 
 namespace Storage.Targets.Tests.Iscsi;
 
-/// <summary>libiscsi's conformance suite and QEMU's driver, against two gateways.</summary>
+/// <summary>libiscsi's conformance suite, QEMU's driver and iPXE, against two gateways.</summary>
 public sealed partial class LibiscsiTests(ITestOutputHelper output)
 {
     private const string Judge = "iscsi-test-cu";
 
-    // The judge names each command that it sends. How long a whole suite takes depends on what else the machine does.
-    private static readonly TimeSpan s_longestSilence = TimeSpan.FromMinutes(2);
-
     [FactWith(Judge)]
+    [Trait("Clients", "both")]
     public async Task TheQuickSuitesPass()
     {
         Verdict[] verdicts = await JudgeAsync(512, suite => !SlowSuite().IsMatch(suite));
-        Assert.InRange(PassedInScsi(verdicts), 89, 1000);
+        Assert.InRange(PassedInScsi(verdicts), 90, 1000);
+        Assert.DoesNotContain(verdicts, verdict =>
+            verdict.IsSkipped && verdict.Name.Contains("CHAP", StringComparison.Ordinal)
+        );
     }
 
     [FactWith(Judge)]
     [Trait("Length", "long")]
+    [Trait("Clients", "both")]
     public async Task AllSuitesPassAndFewTestsAreSkipped()
     {
         Verdict[] verdicts = await JudgeAsync(512, _ => true);
-        Assert.InRange(PassedInScsi(verdicts), 178, 1000);
+        Assert.InRange(PassedInScsi(verdicts), 179, 1000);
         Assert.DoesNotContain(verdicts, verdict =>
             verdict.IsSkipped && verdict.Name.Contains("Multipath", StringComparison.Ordinal)
         );
@@ -42,6 +44,7 @@ public sealed partial class LibiscsiTests(ITestOutputHelper output)
         Assert.InRange(PassedInScsi(await JudgeAsync(4096, suite => suite != "SCSI.ProutReserve")), 165, 1000);
 
     [FactWith("qemu-io", "qemu-img")]
+    [Trait("Clients", "both")]
     public async Task QemuWritesDiscardsAndMapsWithChap()
     {
         using var site = new IscsiSite();
@@ -76,6 +79,50 @@ public sealed partial class LibiscsiTests(ITestOutputHelper output)
         Assert.Equal(["0", "8388608"], DataExtent().Matches(text).Select(match => match.Groups[1].Value));
     }
 
+    // QEMU's network cards have iPXE in their ROMs. It sends no data unasked, and only 512 bytes in a PDU.
+    [FactWith("qemu-system-x86_64")]
+    [Trait("Length", "long")]
+    public async Task IpxeBootsAndWritesWithMutualChap()
+    {
+        using var site = new IscsiSite();
+        Target target = site.Add(
+            hosts: [new(IscsiSite.First, "alice", "alices-secret-1", "bob", "the-secret-of-bob"), new(IscsiSite.Second)]
+        );
+        using IscsiHost other = site.LogIn(target, name: IscsiSite.Second);
+        other.Run(Cdbs.Write(0, BootDisk.Image.Length / 512), data: BootDisk.Image).Good();
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("ipxe");
+        try
+        {
+            string script = $"""
+                #!ipxe
+                set initiator-iqn {IscsiSite.First}
+                set username alice
+                set password alices-secret-1
+                set reverse-username bob
+                set reverse-password the-secret-of-bob
+                sanboot iscsi:10.0.2.100::3260:0:{target.Name}
+
+                """;
+            await File.WriteAllTextAsync(Path.Combine(folder.FullName, "script"), script);
+            await BootDisk.BootAsync(
+                "-netdev",
+                $"user,id=net,restrict=on,ipv6=off,tftp={folder.FullName},bootfile=script,"
+                    + $"guestfwd=tcp:10.0.2.100:3260-tcp:{site.Servers[0].LocalEndPoint}",
+                "-device",
+                "e1000,netdev=net,bootindex=0"
+            );
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+
+        Assert.Equal(
+            BootDisk.Data,
+            other.Run(Cdbs.Read(BootDisk.CopySector, BootDisk.Data.Length / 512), BootDisk.Data.Length).Good()
+        );
+    }
+
     // These sleep, wait for timeouts, or repeat a command with hundreds of lengths.
     [GeneratedRegex("Reserve6|cmdsn|Multipath|OrWrite|Verify|Write1[02]|Same10|Read12|LBAStatus|CompareAndWrite")]
     private static partial Regex SlowSuite();
@@ -89,32 +136,23 @@ public sealed partial class LibiscsiTests(ITestOutputHelper output)
     [GeneratedRegex(@"  Test: (\S+) \.\.\.(.*?)(?<=\n|\.\.\.)(passed|FAILED)(?=\s|$)", RegexOptions.Singleline)]
     private static partial Regex TestResult();
 
-    private static async Task<(int Status, string Text)> RunAsync(string program, string[] arguments)
+    // Some suites skip their tests unless the target has two paths, a secret or no right to write.
+    private static string[] Export(IscsiSite site, string suite, int blockSize)
     {
-        var start = new ProcessStartInfo(program, arguments)
+        const string Secret = "alices-secret-1";
+        TargetHost[] hosts =
+            suite == "iSCSI.iSCSICHAP"
+                ? [new(IscsiSite.First, "alice", Secret), new(IscsiSite.Second, "alice", Secret)]
+                : [];
+        Target target = site.Add(suite.ToLowerInvariant(), blockSize, hosts: hosts);
+        if (suite == "SCSI.ReadOnly")
         {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        using Process process = Process.Start(start)!;
-        using var patience = new CancellationTokenSource(s_longestSilence);
-        using CancellationTokenRegistration kill = patience.Token.Register(process.Kill);
-        string[] texts = await Task.WhenAll(ReadAsync(process.StandardOutput), ReadAsync(process.StandardError));
-        await process.WaitForExitAsync();
-        string end = patience.IsCancellationRequested ? $"\nkilled after {s_longestSilence} without output" : "";
-        return (process.ExitCode, string.Concat(texts) + end);
-
-        async Task<string> ReadAsync(StreamReader reader)
-        {
-            var text = new StringBuilder();
-            while (await reader.ReadLineAsync() is { } line)
-            {
-                text.AppendLine(line);
-                patience.CancelAfter(s_longestSilence);
-            }
-
-            return text.ToString();
+            site.World.OnLoop(() => site.World.Directory.Put(target with { IsReadOnly = true }));
         }
+
+        return suite == "SCSI.MultipathIO"
+            ? [site.UrlOf(target), site.UrlOf(target, 1)]
+            : [site.UrlOf(target, credentials: hosts is [] ? "" : $"alice%{Secret}@")];
     }
 
     // Each suite has a process and a volume of its own, so that no failure spreads.
@@ -135,9 +173,7 @@ public sealed partial class LibiscsiTests(ITestOutputHelper output)
                 .Where(suite => isWanted(suite.Key))
         )
         {
-            Target target = site.Add(suite.Key.ToLowerInvariant(), blockSize);
-            string[] urls =
-                suite.Key == "SCSI.MultipathIO" ? [site.UrlOf(target), site.UrlOf(target, 1)] : [site.UrlOf(target)];
+            string[] urls = Export(site, suite.Key, blockSize);
             long began = Stopwatch.GetTimestamp();
             (int status, string text) = await RunAsync(
                 Judge,

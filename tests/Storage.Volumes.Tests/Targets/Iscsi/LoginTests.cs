@@ -99,6 +99,80 @@ public sealed class LoginTests : IDisposable
         Assert.NotEqual(0, response.Header[14] | response.Header[15]);
     }
 
+    // libiscsi does this if it has a secret that the target does not ask for.
+    [Fact]
+    public void AHostMayRepeatItsNamesAndItsAliasInTheSecondStage()
+    {
+        string[] names =
+        [
+            $"InitiatorName={First}",
+            "InitiatorAlias=web",
+            $"TargetName={_site.Add().Name}",
+            "SessionType=Normal",
+        ];
+        using IscsiHost host = _site.Connect();
+
+        Assert.Equal("None", host.LoginStep(0x81, [.. names, "AuthMethod=CHAP,None"]).ValueOf("AuthMethod"));
+        Assert.Equal(0, host.LoginStep(0x87, [.. names, "HeaderDigest=None"]).LoginStatus);
+
+        Assert.Equal("6/2900", host.Run(TestUnitReady).Outcome);
+    }
+
+    // The UEFI firmware gives up if an answer is missing, if there is a key that it does not know, or if an R2T has
+    // another StatSN than the next.
+    [Fact]
+    public void Edk2GetsExactlyTheKeysThatItExpects()
+    {
+        string[] same =
+        [
+            "HeaderDigest=None",
+            "DataDigest=None",
+            "ErrorRecoveryLevel=0",
+            "InitialR2T=No",
+            "ImmediateData=Yes",
+            "MaxBurstLength=262144",
+            "FirstBurstLength=65536",
+            "MaxConnections=1",
+            "DataPDUInOrder=Yes",
+            "DataSequenceInOrder=Yes",
+            "DefaultTime2Wait=2",
+            "MaxOutstandingR2T=1",
+        ];
+        string[] names = [$"InitiatorName={First}", "SessionType=Normal", $"TargetName={_site.Add().Name}"];
+        using IscsiHost host = _site.Connect();
+
+        Pdu security = host.LoginStep(0x81, [.. names, "AuthMethod=None"]);
+        Pdu operational = host.LoginStep(0x87, [.. same, "DefaultTime2Retain=20", "MaxRecvDataSegmentLength=65536"]);
+
+        Assert.Equal(["TargetPortalGroupTag=1", "AuthMethod=None"], security.Keys);
+        Assert.Equal([.. same, "DefaultTime2Retain=0", "MaxRecvDataSegmentLength=262144"], operational.Keys);
+        Assert.Equal((0x81, host.CmdSN, 0x87), (security.Header[1], security[28], operational.Header[1]));
+        host.Run(TestUnitReady);
+        uint status = host.Run(TestUnitReady).Last[24];
+        byte[] data = Pattern(128 << 10);
+        Pdu write = host.Command(Write(0, 256), data: data);
+        Pdu ready = host.Exchange(write with { Data = data[..65536] });
+        Assert.Equal((0x31, status + 1, 0u, 65536u), (ready.Opcode, ready[24], ready[36], ready[40]));
+        host.Serve(ready);
+        host.Finish(write[16]).Good();
+        Assert.Equal(data, host.Run(Read(0, 256), data.Length).Good());
+    }
+
+    [Fact]
+    public void ATextThatAsksForNothingValidIsRejectedAndAnyOtherIsAnsweredKeyByKey()
+    {
+        Target target = _site.Add();
+        using IscsiHost host = _site.LogIn(target);
+
+        Assert.Equal([0x3F, 0x80, 0x04], Ask("SendTargetsPlease=All").Header[..3]);
+        Assert.Equal([0x3F, 0x80, 0x04], Ask("SendTargets=Alle").Header[..3]);
+        Assert.Equal(["X-key=NotUnderstood"], Ask("X-key=1", "SendTargets=iqn.2026-01.test:none").Keys);
+        Assert.Equal(["MaxBurstLength=Reject"], Ask("MaxBurstLength=512").Keys);
+        Assert.Equal(["X-key=NotUnderstood", $"TargetName={target.Name}"], Ask("X-key=1", "SendTargets=").Keys[..2]);
+
+        Pdu Ask(params string[] keys) => host.Exchange(host.Request(0x44, 0x80, IscsiHost.Text(keys)));
+    }
+
     [Theory]
     [InlineData(0x87, 0x0207, "SessionType=Discovery")]
     [InlineData(0x87, 0x0207, "InitiatorName=a")]

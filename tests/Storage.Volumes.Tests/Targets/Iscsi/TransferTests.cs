@@ -136,6 +136,7 @@ public sealed class TransferTests
     [Theory]
     [InlineData(1)] // ABORT TASK
     [InlineData(2)] // ABORT TASK SET
+    [InlineData(4)] // CLEAR TASK SET
     [InlineData(5)] // LOGICAL UNIT RESET
     [InlineData(6)] // TARGET WARM RESET
     public void AnAbortIsCompleteOnlyWhenTheWriteHasEndedWhichGetsNoResponse(int function)
