@@ -26,13 +26,13 @@ internal static class ReservationCommands
     public static NvmeStatus Check(in NvmeCommand command)
     {
         var opcode = (IoOpcode)command.Opcode;
-        long length = opcode switch
+        bool hasRightLength = opcode switch
         {
-            IoOpcode.ReservationReport => 4 * (command.Dword10 + 1L),
-            IoOpcode.ReservationRelease => 8,
-            _ => 16,
+            IoOpcode.ReservationReport => command.DataLength == 4 * (command.Dword10 + 1L),
+            IoOpcode.ReservationRelease => command.DataLength is 8 or 16, // Linux 6.12 adds a second, unused key
+            _ => command.DataLength == 16,
         };
-        if (command.DataLength != length)
+        if (!hasRightLength)
         {
             return NvmeStatus.DataLengthInvalid;
         }
@@ -82,6 +82,9 @@ internal static class ReservationCommands
         {
             (IoOpcode.ReservationRegister, 0) => ReservationAction.RegisterNew,
             (IoOpcode.ReservationRegister, 1) => ReservationAction.Unregister,
+            // As at the targets of Linux and SPDK, a host that ignores its old key need not have had one.
+            (IoOpcode.ReservationRegister, 2) when (command.Dword10 & IgnoreExistingKey) != 0 =>
+                ReservationAction.Register,
             (IoOpcode.ReservationRegister, 2) => ReservationAction.Replace,
             (IoOpcode.ReservationAcquire, 0) => ReservationAction.Reserve,
             (IoOpcode.ReservationAcquire, 1) => ReservationAction.Preempt,

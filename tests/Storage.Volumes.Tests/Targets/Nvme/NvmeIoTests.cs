@@ -225,6 +225,61 @@ public sealed class NvmeIoTests
         Assert.Equal(new byte[512], first.Read(0, 1));
     }
 
+    // Linux's block layer sends two keys with every command, although a release has one. It registers by "replace" if
+    // it is given an old key, also one that it shall ignore, and unregisters by a replacement with 0.
+    [Fact]
+    public void TheReservationCommandsOfLinuxsBlockLayerWork()
+    {
+        const uint Replace = 0xC000_0002,
+            IgnoreKey = 8;
+        using var world = new NvmeWorld();
+        RawHost host = world.Connect();
+        Assert.Equal(NvmeStatus.ReservationConflict, Reserve(host, IoOpcode.ReservationRegister, Replace, 7, 5).Status);
+        Reserve(host, IoOpcode.ReservationRegister, Replace | IgnoreKey, 7, 5).Ok();
+        Reserve(host, IoOpcode.ReservationAcquire, 0x100, 5).Ok();
+        Assert.Equal([1, 1], Report(host)[4..6]);
+
+        Assert.Equal(
+            NvmeStatus.DataLengthInvalid,
+            host.Io.Do(Io(IoOpcode.ReservationRelease, 0x100), [5, 0, 0, 0]).Status
+        );
+        Reserve(host, IoOpcode.ReservationRelease, 0x100, 5).Ok();
+        Assert.Equal([0, 1], Report(host)[4..6]);
+        Reserve(host, IoOpcode.ReservationRegister, Replace, 5, 0).Ok();
+        Assert.Equal([0, 0], Report(host)[4..6]);
+
+        Reserve(host, IoOpcode.ReservationRegister, 0xC000_0000, 0, 6).Ok();
+        Reserve(host, IoOpcode.ReservationRelease, 1, 6).Ok(); // clear
+        Assert.Equal([0, 0], Report(host)[4..6]);
+    }
+
+    // SPDK sends a keep-alive time with each Connect, asks for far more queues than it gets, probes for zoned
+    // namespaces, and sends both halves of a fused pair with their data in their capsules.
+    [Fact]
+    public void SpdkStartsAControllerAndComparesAndWrites()
+    {
+        using var world = new NvmeWorld();
+        ConnectRequest request = world.Request() with { KeepAliveMilliseconds = 60_000 };
+        RawQueue admin = world.Dial().Initialize(),
+            io = world.Dial().Initialize();
+        ushort controller = (ushort)admin.Connect(request).Ok().Result;
+        admin.Do(Configure(Enabled | 0x60)).Ok(); // all command sets
+        Assert.Equal(60_000ul, admin.Do(Admin(AdminOpcode.GetFeatures, 0x0F)).Ok().Result);
+        Assert.Equal(NvmeStatus.InvalidField, admin.Do(Identify(6) with { Dword11 = 2 << 24 }).Status);
+        Assert.Equal(0x3_0003ul, admin.Do(Admin(AdminOpcode.SetFeatures, 7, 1023 * 0x1_0001)).Ok().Result);
+        Assert.Equal(1, admin.Do(GetLog(0x0C, 52)).Ok().Data[48]);
+        io.Connect(request with { QueueId = 1, QueueSize = 128, ControllerId = controller }).Ok();
+        io.Do(Io(IoOpcode.Write, 8, 8), Pattern(4096)).Ok();
+        NvmeCommand compare = Io(IoOpcode.Compare, 8, 8, NvmeCommand.FusedFirst),
+            write = Io(IoOpcode.Write, 8, 8, NvmeCommand.FusedSecond);
+
+        io.Send([.. io.Capsule(ref compare, Pattern(4096)), .. io.Capsule(ref write, Pattern(4096, 2))]);
+
+        io.Await(compare.Id).Ok();
+        io.Await(write.Id).Ok();
+        Assert.Equal(Pattern(4096, 2), io.Do(Read(8, 8)).Ok().Data);
+    }
+
     [Fact]
     public void HostsWithoutAnIdentifierDoNotShareARegistration()
     {
