@@ -70,12 +70,6 @@ public sealed class ClientHello
         _identities.IndexOf(key.Identity) is >= 0 and var index
         && CryptographicOperations.FixedTimeEquals(_binders[index], KeySchedule.Binder(key, _bound));
 
-    /// <summary>Whether the client has offered a key with another hash function than the key has.</summary>
-    /// <param name="key">The key.</param>
-    /// <returns>True if the binder of the key's identity has the wrong length.</returns>
-    public bool UsesOtherHash(PreSharedKey key) =>
-        _identities.IndexOf(key.Identity) is >= 0 and var index && _binders[index].Length != key.Secret.Length;
-
     private static bool Take(scoped ref ReadOnlySpan<byte> rest, int length, out ReadOnlySpan<byte> taken)
     {
         taken = rest[..Math.Min(length, rest.Length)];

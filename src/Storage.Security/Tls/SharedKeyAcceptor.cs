@@ -80,11 +80,9 @@ public sealed class SharedKeyAcceptor(
     {
         try
         {
-            bool usesOtherHash = false;
             foreach (string identity in hello.Identities.Take(MostIdentities))
             {
                 List<PreSharedKey> keys = [.. await findKeys(identity, _closed.Token)];
-                usesOtherHash |= keys.Exists(hello.UsesOtherHash);
                 if (keys.Find(hello.Proves) is { } key && socket.IsOpen)
                 {
                     socket.HandTo((layer with { SharedKey = key }).Accept(handler));
@@ -95,11 +93,8 @@ public sealed class SharedKeyAcceptor(
 
             Refuse(
                 socket,
-                usesOtherHash
-                        ? "it uses its TLS key with the wrong hash function, as older versions of GnuTLS do "
-                            + "with a key of 48 bytes; give it a key of 32 bytes"
-                    : hello.Identities is [var first, ..]
-                        ? $"its TLS key is unknown or wrong (identity '{Printable(first)}')"
+                hello.Identities is [var first, ..]
+                    ? $"its TLS key is unknown or wrong (identity '{Printable(first)}')"
                     : "it offers no pre-shared key for TLS 1.3"
             );
         }

@@ -24,6 +24,12 @@ def check(guest: Linux, ask: Callable[[str], Target]) -> None:
     _serves(guest, targets["one-way"], _script(targets["one-way"]))
     _serves(guest, targets["tls"], _script(targets["tls"]))
     _serves(guest, targets["tls"], _script(targets["tls"]).replace("--identity=1", "--identity=0"))
+    # The keys that the target makes are for SHA-256. Those of nvme-cli may be for longer hashes.
+    guest.run("nvme gen-tls-key --hmac=2 >/control/tls-key; nvme gen-dhchap-key --hmac=3 >/control/secret")
+    ask("volume create long-keys --size 16MiB")
+    files = f"--tls-key-file {guest.control}/tls-key --secret-file {guest.control}/secret"
+    long_keys = ask(f"target add long-keys --nvme --host {host_name('nvme', 'a')} {files}")
+    _serves(guest, long_keys, _script(long_keys))
     # Writing its secret makes a controller authenticate all of its queues again.
     again = f"""
         for controller in $(dirname $(grep -l {guarded["name"]} /sys/class/nvme/*/subsysnqn)); do

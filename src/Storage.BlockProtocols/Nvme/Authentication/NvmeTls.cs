@@ -103,6 +103,11 @@ public sealed class NvmeTls(ReactorLoop loop, ITargetDirectory directory, Stream
             .OfType<string>()
             .Distinct()
             .Take(MostDiscoveryKeys)
-            .SelectMany(configured => Derive(configured, identity));
+            .SelectMany(configured => Derive(configured, identity))
+            .SelectMany(WithEachHash);
     }
+
+    // Debian 13's tlshd uses every key with SHA-256, also one whose identity names SHA-384. Linux's target takes that.
+    private static PreSharedKey[] WithEachHash(PreSharedKey key) =>
+        key.Hash == HashAlgorithmName.SHA256 ? [key] : [key, key with { Hash = HashAlgorithmName.SHA256 }];
 }

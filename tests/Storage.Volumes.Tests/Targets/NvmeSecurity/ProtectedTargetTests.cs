@@ -1,5 +1,6 @@
 using System.Net;
 using System.Security.Authentication;
+using System.Security.Cryptography;
 using Storage.Gateway;
 using Storage.Nvme;
 using Storage.Reactor.Sockets;
@@ -152,6 +153,16 @@ public sealed class ProtectedTargetTests : IDisposable
             await AssertServesAsync(plain);
         });
 
+    // Debian 13's tlshd does this.
+    [Fact]
+    public void AKeyForSha384MayBeUsedWithSha256() =>
+        Run(async () =>
+        {
+            PreSharedKey key = KeyOf(s_longKey, Both, _target.Name) with { Hash = HashAlgorithmName.SHA256 };
+            using NvmeHost host = await ConnectAsync(Host(Both), key);
+            await AssertServesAsync(host);
+        });
+
     [Fact]
     public void AHostWithATlsKeyIsRefusedWithoutTls() =>
         Run(async () =>
@@ -190,7 +201,12 @@ public sealed class ProtectedTargetTests : IDisposable
                 KeyOf(s_shortKey, Plain, _target.Name),
                 KeyOf(s_longKey, Both, _target.Name) with
                 {
+                    Secret = KeyOf(s_longKey, Tls, _target.Name).Secret,
                     Hash = right.Hash,
+                },
+                right with
+                {
+                    Hash = KeyOf(s_longKey, Both, _target.Name).Hash,
                 },
                 KeyOf(s_shortKey, Tls, "nqn.2026-01.test:none"),
             ];
@@ -203,7 +219,6 @@ public sealed class ProtectedTargetTests : IDisposable
                 Assert.Contains("decrypt error", ((TlsStream)stream!).Failure, StringComparison.Ordinal);
             }
 
-            await ReportedAsync("give it a key of 32 bytes");
             await ReportedAsync("unknown or wrong (identity 'who?is this')");
         });
 
