@@ -1,7 +1,11 @@
+using System.IO.Pipes;
+using System.Runtime.InteropServices;
 using System.Text;
 using Microsoft.Win32.SafeHandles;
 using Storage.Gateway;
 using Storage.Reactor.Descriptors;
+using Storage.Targets.Tests;
+using Storage.Tests.Kit.Tools;
 using Storage.Tests.Kit.Vhost;
 using Xunit;
 using static Storage.Tests.Kit.Gateway.LoopsWorld;
@@ -92,6 +96,112 @@ public sealed class VhostDiskTests : IDisposable
         Assert.NotEqual(0UL, reader.Ask(1, [])[0] & (1 << 5));
         Assert.Equal(Pattern(1024, 1), reader.Rings[0].Load(0, 1024));
         Assert.Equal(DiskSerial.Of($"{export.Volume}", 0), Encoding.ASCII.GetString(ring.Load(0, 20, GetId)));
+    }
+
+    [FactWith("qemu-system-x86_64")]
+    [Trait("Clients", "both")]
+    public async Task QemuBootsFromItAndItsFirmwareWrites()
+    {
+        VhostExport export = _world.Export("disk");
+        VhostFrontEnd other = _world.Connect(export).Start();
+        Assert.Equal(0, other.Rings[0].Run(Write, 0, BootDisk.Image));
+
+        await BootDisk.BootAsync(
+            "-chardev",
+            $"socket,id=disk,path={_world.StateOf(export).Path}",
+            "-device",
+            "vhost-user-blk-pci,chardev=disk,bootindex=0"
+        );
+
+        Assert.Equal(BootDisk.Data, other.Rings[0].Load(BootDisk.CopySector, BootDisk.Data.Length));
+    }
+
+    // The payload is messages that would enable a queue in which a write waits.
+    [Theory]
+    [InlineData(3, 2, 0UL)] // SET_OWNER, which has no use for it
+    [InlineData(25, 2, 1UL)] // SET_CONFIG, which is refused
+    [InlineData(24, 2, null)] // GET_CONFIG, for bytes that do not exist
+    [InlineData(99, 2, null)] // unknown
+    [InlineData(25, 206, null)] // too long
+    public async Task ThePayloadOfARefusedMessageIsNotReadAsMessagesAndItsDescriptorIsClosed(
+        uint request,
+        int messages,
+        ulong? answer
+    )
+    {
+        VhostExport export = _world.Export("disk");
+        GuestRing bystander = _world.Connect(export).Start().Rings[0];
+        VhostFrontEnd guest = _world.Connect(export).Start();
+        Assert.Equal(0, guest.Rings[0].Run(Write, 0, Pattern(512, 1)));
+        guest.Ask(18, [Pair(0, 0)]);
+        guest.Rings[0].Submit(0, Write, 0, Pattern(512, 2));
+        uint[] enable = [18, 0x101, 8, 0, 1]; // the unused flag makes the length of a GET_CONFIG too great
+        uint[] words = [.. Enumerable.Repeat(enable, messages).SelectMany(message => message)];
+        ulong[] payload = MemoryMarshal.Cast<uint, ulong>(words).ToArray();
+        using var pipe = new AnonymousPipeServerStream(PipeDirection.In);
+        using var writer = new SafeFileHandle(pipe.ClientSafePipeHandle.DangerousGetHandle(), ownsHandle: false);
+
+        if (answer is { } status)
+        {
+            Assert.Equal([status], guest.Ask(request, payload, writer));
+            Assert.Equal(64 << 20, guest.ReadSize());
+        }
+        else
+        {
+            Assert.Throws<IOException>(() => guest.Ask(request, payload, writer));
+        }
+
+        pipe.ClientSafePipeHandle.Dispose();
+        Assert.Equal(0, await pipe.ReadAsync(new byte[1]).AsTask().WaitAsync(TimeSpan.FromSeconds(30)));
+        Assert.Equal(Pattern(512, 1), bystander.Load(0, 512));
+        Assert.Equal(1, guest.Rings[0].UsedIndex);
+        if (answer is not null)
+        {
+            guest.Ask(enable[0], [Pair(enable[3], enable[4])]); // as a message it does its harm
+            Assert.Equal((0, 0, 1), guest.Rings[0].Reap());
+            Assert.Equal(Pattern(512, 2), bystander.Load(0, 512));
+        }
+    }
+
+    [Fact]
+    public void TheDataOfARefusedRequestIsNotReadAsRequests()
+    {
+        GuestRing ring = _world.Connect(_world.Export("disk")).Start().Rings[0];
+        Assert.Equal(0, ring.Run(Write, 0, Pattern(512, 1)));
+        long[] zeroing = [Zeroes, 0, 0, 1];
+        byte[] trap = MemoryMarshal.AsBytes<long>([.. Enumerable.Repeat(zeroing, 16).SelectMany(one => one)]).ToArray();
+
+        Assert.Equal([1, 2, 2], [ring.Run(Write, Sectors, trap), ring.Run(99, 0, trap), ring.Run(Discard, 0, trap)]);
+
+        Assert.Equal(Pattern(512, 1), ring.Load(0, 512));
+        Assert.Equal(5, ring.UsedIndex);
+    }
+
+    // libblkio lets its user choose any size that virtio allows, and QEMU's storage daemon serves them all.
+    [Fact]
+    public void ARingMayHaveAsManyEntriesAsVirtioAllows()
+    {
+        const int Entries = 32768,
+            Table = 8 << 20,
+            Available = 9 << 20,
+            Used = 10 << 20;
+        VhostFrontEnd guest = _world.Connect(_world.Export("disk")).Start();
+        GuestRing small = guest.Rings[0];
+        small.Prepare(1, Write, 3, Pattern(512, 1));
+        small.Describe(Table, Entries - 1, small.HeaderOf(1), 16, Next, 2000);
+        small.Describe(Table, 2000, small.DataOf(1), 512, Next, 0);
+        small.Describe(Table, 0, small.StatusOf(1), 1, Writable, 0);
+        MemoryMarshal.AsBytes<ushort>([0, 1, Entries - 1]).CopyTo(guest.Memory[Available..]);
+        using SafeFileHandle kick = NewEvent();
+
+        guest.Ask(8, [Pair(1, Entries)]);
+        guest.Ask(9, [1, UserBase + Table, UserBase + Used, UserBase + Available, 0]);
+        guest.Ask(12, [1], kick);
+
+        Assert.Equal(Pair(1, 1), guest.Ask(11, [1])[0]);
+        Assert.Equal([1 << 16, Entries - 1, 1], MemoryMarshal.Cast<byte, int>(guest.Memory.Slice(Used, 12)).ToArray());
+        Assert.Equal(Pattern(512, 1), small.Load(3, 512));
+        Assert.Throws<IOException>(() => guest.Ask(8, [Pair(1, 2 * Entries)]));
     }
 
     [Fact]

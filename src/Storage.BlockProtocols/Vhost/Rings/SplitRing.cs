@@ -22,9 +22,10 @@ internal sealed class BrokenRingException(string message) : IOException(message)
 /// </summary>
 internal sealed unsafe class SplitRing
 {
-    /// <summary>The most entries of a ring, and the most descriptors of a request; QEMU allows no more.</summary>
-    public const int LargestSize = 1024;
+    /// <summary>The most entries of a ring that virtio allows. QEMU stops at 1024, but libblkio does not.</summary>
+    public const int LargestSize = 32768;
 
+    private const int MostDescriptors = 1024; // of a request; QEMU's own devices take no more
     private const ushort HasNext = 1,
         IsWritable = 2,
         IsIndirect = 4;
@@ -81,7 +82,7 @@ internal sealed unsafe class SplitRing
     {
         ulong? table = null; // the indirect one, once the chain has entered it
         (uint count, ushort next) = ((uint)_size, head);
-        for (int seen = 0; seen <= LargestSize; seen++)
+        for (int seen = 0; seen <= MostDescriptors; seen++)
         {
             Require(next < count, "a descriptor's number is beyond its table");
             Descriptor one = table is { } start ? ReadIndirect(start, next) : ReadDirect(next);
@@ -104,7 +105,7 @@ internal sealed unsafe class SplitRing
             next = one.Next;
         }
 
-        throw new BrokenRingException($"a request has over {LargestSize} descriptors, or they form a circle");
+        throw new BrokenRingException($"a request has over {MostDescriptors} descriptors, or they form a circle");
     }
 
     /// <exception cref="BrokenRingException">The rule does not hold.</exception>
