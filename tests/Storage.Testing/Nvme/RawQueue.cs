@@ -97,7 +97,8 @@ internal sealed class RawQueue : IDisposable
         return Frame(command, isInside ? data : null);
     }
 
-    public byte[] Frame(NvmeCommand command, byte[]? data) => Frame(4, MemoryMarshal.AsBytes([command]), data);
+    public byte[] Frame(NvmeCommand command, byte[]? data, byte[]? padding = null) =>
+        Frame(4, MemoryMarshal.AsBytes([command]), data, padding: padding);
 
     public byte[] HostData(ushort id, ushort tag, int offset, ReadOnlySpan<byte> data) =>
         Frame(6, MemoryMarshal.AsBytes([id | (tag << 16), offset, data.Length, 0]), data, flags: 4);
@@ -164,10 +165,16 @@ internal sealed class RawQueue : IDisposable
         return BitConverter.GetBytes(~crc);
     }
 
-    private byte[] Frame(byte type, ReadOnlySpan<byte> fields, ReadOnlySpan<byte> data, int flags = 0)
+    private byte[] Frame(
+        byte type,
+        ReadOnlySpan<byte> fields,
+        ReadOnlySpan<byte> data,
+        int flags = 0,
+        ReadOnlySpan<byte> padding = default
+    )
     {
         int digests = data.IsEmpty ? Digests & 1 : Digests;
-        int start = 8 + fields.Length + (4 * (digests & 1));
+        int start = 8 + fields.Length + (4 * (digests & 1)) + padding.Length;
         byte[] header =
         [
             type,
@@ -177,7 +184,14 @@ internal sealed class RawQueue : IDisposable
             .. BitConverter.GetBytes(start + data.Length + (2 * (digests & 2))),
             .. fields,
         ];
-        return [.. header, .. (digests & 1) != 0 ? Crc(header) : [], .. data, .. (digests & 2) != 0 ? Crc(data) : []];
+        return
+        [
+            .. header,
+            .. (digests & 1) != 0 ? Crc(header) : [],
+            .. padding,
+            .. data,
+            .. (digests & 2) != 0 ? Crc(data) : [],
+        ];
     }
 
     private void Step()

@@ -209,11 +209,14 @@ internal sealed class IscsiHost : IDisposable
         return echo;
     }
 
-    public byte[] Encode(Pdu pdu)
+    public byte[] Encode(Pdu pdu) => Encode(pdu, []);
+
+    public byte[] Encode(Pdu pdu, byte[] additionalHeaders)
     {
-        WriteInt32BigEndian(pdu.Header.AsSpan(4), pdu.Data.Length);
+        WriteInt32BigEndian(pdu.Header.AsSpan(4), ((additionalHeaders.Length / 4) << 24) | pdu.Data.Length);
+        byte[] headers = [.. pdu.Header, .. additionalHeaders];
         byte[] padded = [.. pdu.Data, .. new byte[-pdu.Data.Length & 3]];
-        return [.. pdu.Header, .. Digest(pdu.Header), .. padded, .. Digest(padded)];
+        return [.. headers, .. Digest(headers), .. padded, .. Digest(padded)];
     }
 
     public void Send(Pdu pdu) => Send(Encode(pdu));
