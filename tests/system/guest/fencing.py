@@ -24,7 +24,8 @@ for one in /sys/class/iscsi_session/*; do
     iqn=$(<$one/initiatorname)
     device[${iqn##*:}]=/dev/$(basename $one/device/target*/*/block/*)
 done
-ready() { sg_turs ${device[$1]}; }
+# TEST UNIT READY. The sg_turs of sg3-utils 1.48 sends no command, and succeeds.
+ready() { sg_raw ${device[$1]} 00 00 00 00 00 00; }
 # Each move of the lock leaves a unit attention, which these tools report instead of trying again. Its status is 6.
 again() { for _ in 1 2 3 4 5 6; do "$@" && return; [ $? = 6 ] || return 1; done; return 6; }
 change() { again sg_persist -n --out "${@:2}" ${device[$1]}; }

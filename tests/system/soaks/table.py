@@ -275,9 +275,9 @@ def soaks(seed: int) -> list[Soak]:
         ),
         Soak(
             "targets",
-            "[ROUNDS] [SEED] [nvme|iscsi] [keys|fencing|load]",
+            "[ROUNDS] [SEED] [nvme|iscsi] [features|keys|fencing|load]",
             "Linux's initiators work through two gateways while these and OSDs are killed: by default in 2 rounds.",
-            [Run(10, [2, seed])],
+            [Run(12, [2, seed])],
             [*LINUX_GUEST, disk(7)],
         ),
         Soak(
@@ -292,7 +292,16 @@ def soaks(seed: int) -> list[Soak]:
             "[ROUNDS] [SEED]",
             "A guest verifies its vhost-user disk while its gateway is killed, the volume grows and moves, and the "
             "guest migrates: by default in 3 rounds.",
-            [Run(5, [3, seed])],
+            [
+                Run(5, [3, seed], "debian-12"),
+                Run(
+                    6,
+                    [3, seed],
+                    "debian-13",
+                    needs=[root(), *debian("debootstrap")],
+                    variables={"STORAGE_TEST_CLIENTS": "debian-13"},
+                ),
+            ],
             [*SMALL_GUEST, *debian("fio"), disk(4)],
         ),
         Soak(
