@@ -29,7 +29,8 @@ internal static class BootDisk
     {
         const string Machine =
             "-M q35,memory-backend=ram -accel tcg -m 64M -object memory-backend-memfd,id=ram,size=64M -nodefaults "
-            + "-nographic -serial file:/dev/stdout -no-reboot -boot reboot-timeout=0,strict=on -device isa-debug-exit,iobase=0xf4";
+            + "-nographic -serial file:/dev/stdout -no-reboot -boot reboot-timeout=0,strict=on "
+            + "-device isa-debug-exit,iobase=0xf4";
         (int status, string text) = await OutsideClient.RunAsync(
             "qemu-system-x86_64",
             [.. Machine.Split(' '), .. disk]

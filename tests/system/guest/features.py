@@ -33,7 +33,8 @@ import fcntl, os, struct, sys
 REGISTER, RESERVE, RELEASE, CLEAR, IGNORE_KEY, CONFLICT = 200, 201, 202, 205, 1, 0x18
 disk = os.open(sys.argv[1], os.O_RDWR)
 for expected, number, *words in [
-    (0, REGISTER, 7, 5, IGNORE_KEY), (0, REGISTER, 0, 5, IGNORE_KEY), (0, RESERVE, 5, 1), (CONFLICT, RESERVE, 5, 2), (0, RELEASE, 5, 1),
+    (0, REGISTER, 7, 5, IGNORE_KEY), (0, REGISTER, 0, 5, IGNORE_KEY),
+    (0, RESERVE, 5, 1), (CONFLICT, RESERVE, 5, 2), (0, RELEASE, 5, 1),
     (0, RESERVE, 5, 2), (0, REGISTER, 5, 0, 0), (CONFLICT, RESERVE, 5, 2),
     (0, REGISTER, 0, 6, 0), (0, CLEAR, 6, 0), (CONFLICT, RESERVE, 6, 1),
 ]:
