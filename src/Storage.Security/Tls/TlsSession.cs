@@ -39,7 +39,12 @@ internal sealed unsafe class TlsSession : IRecords
             Encoding.UTF8.GetBytes(key.Identity, _keyIdentity);
 
             // OpenSSL chooses the suite before the key, and passes over a key of another hash function.
-            Must(SSL_set_ciphersuites(_ssl, UsesSha384 ? "TLS_AES_256_GCM_SHA384\0"u8 : "TLS_AES_128_GCM_SHA256\0"u8));
+            // A tlshd that uses a long key with SHA-256 does not offer AES-128-GCM.
+            ReadOnlySpan<byte> suites =
+                UsesSha384 ? "TLS_AES_256_GCM_SHA384\0"u8
+                : key.Secret.Length > SHA256.HashSizeInBytes ? "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256\0"u8
+                : "TLS_AES_128_GCM_SHA256\0"u8;
+            Must(SSL_set_ciphersuites(_ssl, suites));
         }
 
         if (!dials)
