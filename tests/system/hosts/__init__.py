@@ -1,1 +1,1 @@
-"""Tests on the imitated hosts of cluster/hosts. 'tests/soak hosts' and 'tests/soak sites' run them."""
+"""Tests on the imitated hosts of cluster/hosts. tests/soak runs them, with its function on_hosts."""
