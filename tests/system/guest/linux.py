@@ -79,7 +79,8 @@ class Linux:
     machine's loopback address. `shares` maps a folder of the guest to a folder of this machine, which the guest can
     only read. The guest can write to /control, which is the folder `control` here until the guest is closed. With
     `counts_time` its clock follows its instructions, so that daemons meet their time limits on a busy machine too.
-    `options` are further arguments of QEMU, such as disks.
+    With `tap`, its network card is that device of this machine, in place of `ports`. `devices` are further arguments
+    of QEMU.
     """
 
     def __init__(
@@ -89,7 +90,8 @@ class Linux:
         memory_mib: int = 2048,
         cpus: int = 1,
         counts_time: bool = False,
-        options: Sequence[str] = (),
+        tap: str | None = None,
+        devices: Sequence[str] = (),
     ) -> None:
         image = self.image()
         self._work = Path(tempfile.mkdtemp(prefix="storage-linux-"))
@@ -105,11 +107,12 @@ class Linux:
         command += ["-kernel", str(image / "kernel"), "-initrd", str(image / "initrd")]
         command += ["-append", "console=ttyS0 loglevel=5 panic=-1 mitigations=off net.ifnames=0 cryptomgr.notests"]
         command += ["-drive", f"file={image / 'root.img'},format=raw,if=none,id=root,snapshot=on"]
-        command += ["-device", "virtio-blk-pci,drive=root", *options]  # the first disk is /dev/vda
+        command += ["-device", "virtio-blk-pci,drive=root"]  # the first disk is /dev/vda
         command += ["-serial", f"file:{self._work / 'console'}", "-device", "virtio-rng-pci"]
         command += ["-chardev", f"socket,id=commands,fd={theirs.fileno()}", "-device", "virtio-serial-pci"]
         command += ["-device", "virtserialport,chardev=commands"]
-        command += ["-netdev", _network(ports or {}), "-device", "virtio-net-pci,netdev=net,romfile="]
+        network = f"tap,id=net,ifname={tap},script=no,downscript=no" if tap else _network(ports or {})
+        command += ["-netdev", network, "-device", "virtio-net-pci,netdev=net,romfile=", *devices]
         command += ["-virtfs", f"local,path={self.control},mount_tag=control,security_model=none"]
         for number, folder in enumerate(shares.values()):
             command += ["-virtfs", f"local,path={folder},mount_tag=share{number},security_model=none,readonly=on"]
