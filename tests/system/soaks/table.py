@@ -305,6 +305,37 @@ def soaks(seed: int) -> list[Soak]:
             [*SMALL_GUEST, *debian("fio"), disk(4)],
         ),
         Soak(
+            "keepalived",
+            "",
+            "Linux's NFS clients count under a lock at an address that keepalived moves, while a gateway is killed, a "
+            "node vanishes and a disk hangs.",
+            [Run(10)],
+            [*HOSTS, *LINUX_GUEST, device("/dev/net/tun", "tun"), *debian("keepalived"), disk(7)],
+        ),
+        Soak(
+            "libvirt",
+            "[-k NAME]",
+            "Debian 13's libvirt runs a guest by the manual, by NBD under TLS and by vhost-user, while its gateway is "
+            "killed and its volume grows.",
+            [Run(7)],
+            [*HOSTS, *SMALL_GUEST, *debian("debootstrap", "pgrep:procps"), disk(5)],
+        ),
+        Soak(
+            "receivers",
+            "[-k NAME]",
+            "Debian 13's OpenSMTPD, Alertmanager, ntfy and rsyslog take notifications and the audit log, and its nginx "
+            "is a proxy for S3.",
+            [Run(6)],
+            [*HOSTS, *debian("debootstrap", "openssl", "pgrep:procps"), disk(5)],
+        ),
+        Soak(
+            "smart",
+            "",
+            "Judges a guest's NVMe, SATA, SCSI and virtio disks by what smartctl says of them.",
+            [Run(2)],
+            [*LINUX_GUEST, disk(3)],
+        ),
+        Soak(
             "kubernetes",
             "[STEP…]",
             "Runs the CSI driver with a real control plane, kubelet and sidecars.",
