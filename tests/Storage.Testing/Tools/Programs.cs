@@ -78,16 +78,18 @@ internal static class Programs
             return null;
         }
 
-        if (NewerClients is not null && !programs.Any(program => IsIn(NewerClients, program)))
+        if (NewerClients is not null && !(programs.Any(program => IsIn(NewerClients, program)) && programs.All(Has)))
         {
-            return $"needs a newer {programs[0]}; the scripts in tests/system/clients tell how to get it";
+            return $"needs {string.Join(", ", programs)}; the scripts in tests/system/clients install the newer ones";
         }
 
-        string[] missing = [.. programs.Where(program => !s_found.GetOrAdd(program, IsThere))];
+        string[] missing = [.. programs.Where(program => !Has(program))];
         string[] packages = [.. missing.Except(s_checks.Keys).Select(Package).Distinct()];
         string advice = packages.Length == 0 ? "" : $" (apt install {string.Join(' ', packages)})";
         return missing.Length == 0 ? null : $"needs {string.Join(", ", missing)}{advice}";
     }
+
+    private static bool Has(string program) => s_found.GetOrAdd(program, IsThere);
 
     private static string Package(string program) => s_packages.GetValueOrDefault(program, Path.GetFileName(program));
 
