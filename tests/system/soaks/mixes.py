@@ -9,7 +9,7 @@ from .search import Mix
 from .table import FUZZED_PORTS, soaks
 
 SEEDS = r"^(?P<runs>\d+) seeds, (?P<failed>\d+) failed;"
-SESSIONS = r": (?P<runs>\d+) sessions from seed \d+ in \d+ s, (?P<failed>\d+) findings"
+SESSIONS = r"^ *[\w-]+: (?P<runs>\d+) sessions from seed \d+ in \d+ s, (?P<failed>\d+) findings"
 
 
 def mixes() -> list[Mix]:
