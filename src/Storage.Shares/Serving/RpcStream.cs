@@ -200,7 +200,8 @@ internal sealed class RpcStream
     {
         if (_hasSpokenRpc && !_isClosed)
         {
-            _owner.Options.ProtocolViolated(new("NFS", $"of {_tenure.Info.Name} at {_connection.Grant.Host}", problem));
+            string host = _connection.Grant.Host.Split(' ')[0]; // on loopback, a number of its gateway follows
+            _owner.Options.ProtocolViolated(new("NFS", $"of {_tenure.Info.Name} at {host}", problem));
         }
 
         _owner.Options.ConnectionFailed(_connection.Grant.Host, problem);
