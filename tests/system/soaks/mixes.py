@@ -2,6 +2,7 @@
 
 import os
 import re
+import subprocess
 
 from kit import PROGRAM, ROOT, run
 
@@ -14,6 +15,7 @@ SESSIONS = r"^ *[\w-]+: (?P<runs>\d+) sessions from seed \d+ in \d+ s, (?P<faile
 
 def mixes() -> list[Mix]:
     """The built program names the simulator's mixes, so that a new one is searched without a line here."""
+    subprocess.run([ROOT / "cluster/build"], check=True)
     needs = {soak.name: soak.needs for soak in soaks(0)}
     named = re.search(r"A fault mix: (.*?), or a file", " ".join(run(PROGRAM, "simulate", "--help").split()))[1]
     scenarios = {name: name for name in named.split(", ")}

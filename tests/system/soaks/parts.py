@@ -67,7 +67,7 @@ class Soak:
         return parts
 
     def usage(self) -> str:
-        needs = [need.what for need in (*self.needs, *(need for run in self.runs for need in run.needs))]
+        needs = dict.fromkeys(need.what for need in (*self.needs, *(need for run in self.runs for need in run.needs)))
         mode = "all" if self.is_search else "release"
         text = f"{self.about} In '{mode}' it takes {sum(run.minutes for run in self.runs):g} minutes."
         text += f" It needs {', '.join(needs)}." if needs else ""

@@ -79,9 +79,9 @@ class Tally:
         self.seconds, self.size, self.turn_seconds = self.seconds + seconds, size, seconds * size / self.size
 
 
-def main(arguments: Sequence[str], mixes: Sequence[Mix], launcher: Sequence[str]) -> int:
-    """`launcher` is the command that runs a soak by its name."""
-    options = _parse(arguments, [mix.name for mix in mixes])
+def main(arguments: Sequence[str], find_mixes: Callable[[], list[Mix]], launcher: Sequence[str]) -> int:
+    """`find_mixes` may have to build the program. `launcher` is the command that runs a soak by its name."""
+    options, mixes = _parse(arguments, find_mixes)
     tallies = [Tally(mix, mix.first, mix.seconds) for mix in mixes if not options.names or mix.name in options.names]
     for tally in tallies:
         tally.notes += [f"needs {need.what}: {need.remedy}" for need in tally.mix.needs if not need.is_met()]
@@ -93,21 +93,23 @@ def main(arguments: Sequence[str], mixes: Sequence[Mix], launcher: Sequence[str]
     return EXIT_FAILED if any(t.failures for t in tallies) else 0 if any(t.runs for t in tallies) else EXIT_UNFINISHED
 
 
-def _parse(arguments: Sequence[str], names: list[str]) -> argparse.Namespace:
+def _parse(arguments: Sequence[str], find_mixes: Callable[[], list[Mix]]) -> tuple[argparse.Namespace, list[Mix]]:
     parser = argparse.ArgumentParser(
         "tests/soak search", f"%(prog)s {SYNOPSIS}", __doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("names", nargs="*", metavar="MIX", help=f"search only these of: {', '.join(names)}")
+    parser.add_argument("names", nargs="*", metavar="MIX", help="search only these, such as disks, fuzz-nbd or chaos")
     parser.add_argument(
         "--for", dest="minutes", type=float, required=True, help="start no turn that would usually end after that"
     )
     parser.add_argument("--json", action="store_true", help="print the results as JSON")
     options = parser.parse_intermixed_args(arguments)
-    if unknown := [name for name in options.names if name not in names]:
-        parser.error(f"no mix is called {', '.join(unknown)}; --help lists them")
     if not 0 < options.minutes < math.inf:
         parser.error("--for takes a number of minutes above 0")
-    return options
+    mixes = find_mixes()
+    names = [mix.name for mix in mixes]
+    if unknown := [name for name in options.names if name not in names]:
+        parser.error(f"no mix is called {', '.join(unknown)}; there are {', '.join(names)}")
+    return options, mixes
 
 
 def _take_turns(tallies: list[Tally], minutes: float, seed: int, launcher: Sequence[str], commit: str) -> None:

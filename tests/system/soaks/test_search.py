@@ -91,4 +91,4 @@ class SearchTests(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    sys.exit(search.main(sys.argv[1:], fake_mixes(), ["sh", "-c", FAKE, "fake"]))
+    sys.exit(search.main(sys.argv[1:], fake_mixes, ["sh", "-c", FAKE, "fake"]))
