@@ -25,7 +25,7 @@ public sealed class ClusterFixture : IAsyncLifetime
     /// <summary>The first of 99 ports that no other run of these tests takes.</summary>
     public int PortBase => PortBlock.FirstOf(s_claim);
 
-    /// <summary>For waits and preparations. A command would start a process, and take the cores from the daemons.</summary>
+    /// <summary>For waits. A command would start a process, and take the cores from the daemons.</summary>
     public AdminClient Admin { get; private set; } = null!;
 
     /// <summary>URI of the gateway, without an export's name.</summary>

@@ -66,8 +66,8 @@ internal static class Programs
         ["virsh"] = "libvirt-clients",
     };
 
-    /// <summary>In the run with newer clients, the start of PATH: their folders, each followed by a colon. Else null.
-    /// <c>tests/run</c> makes that run of the tests whose trait <c>Clients</c> is <c>both</c> or <c>newer</c>.</summary>
+    /// <summary>In the run with newer clients, their folders, each followed by a colon; else null.
+    /// That run has the tests whose trait <c>Clients</c> is <c>both</c> or <c>newer</c>.</summary>
     public static string? NewerClients { get; } = Environment.GetEnvironmentVariable("STORAGE_NEWER_CLIENTS");
 
     /// <summary>Why a test that needs these programs cannot run here; null if it can, or has to.</summary>
