@@ -8,11 +8,44 @@ from collections.abc import Iterable
 COUNT = 5
 
 # A test's cost is roughly the seconds for which it takes up one of the lanes of tests/run. A test that costs more than
-# about half a minute has an entry here, by the end of its name. A wrong cost only makes the parts less even.
-WITH_DAEMONS, IN_PROCESS = 15, 5
+# about half a minute has an entry here, by the end of its name. A wrong cost only makes the parts less even. The two
+# scripts run alone, and so take up all lanes.
+WITH_DAEMONS, IN_PROCESS = 13, 5
 COSTLY: dict[str, int] = {
-    "instructions": 200,
-    "planted-bug": 60,
+    "instructions": 330,
+    "planted-bug": 40,
+    "AmnesiaSimulationTests.NothingIsLostAndTheSeedRepeatsItself": 70,
+    "ApiTests.ATenantDoesTheSameWithGrpcOverTlsAndReachesNothingElse": 50,
+    "BucketModelTests.BucketsHoldWhatTheModelSaysThroughRacesAndKills": 60,
+    "CallForHelpTests.ADeadOsdMakesOneMessageAndItsReturnAnotherBesideAReceiverThatHangs": 40,
+    "ClusterSimulationTests.EachKindOfFaultLosesNothingAndEverythingConverges": 50,
+    "CodedVolumeTests.TheyAreSoForManySeeds": 70,
+    "DashboardTests.AnOperatorMakesTheTour": 50,
+    "DashboardTests.OpenPagesFollowTheDeathOfAnOsdAndEverybodyCanUseThem": 140,
+    "DashboardTests.PagesOfTenThousandVolumesAndAThousandOsdsReadOnlyWhatTheyShow": 60,
+    "ErasureSimulationTests.ShardsStayConsistentUnderFaultsWithEveryCode": 30,
+    "ForgedShareTests.AForgeryFailsOnlyItsShare": 30,
+    "GuestTests.ItsDiskIsNotTakenAwayAndItsGatewayMayRestart": 70,
+    "IncidentTests.OnlyAnAdministratorGathersFromOtherMachinesAndNeedsNoQuorum": 40,
+    "LibiscsiTests.AllSuitesPassAndFewTestsAreSkipped": 60,
+    "LibiscsiTests.TheSuitesPassWithBlocksOf4096Bytes": 60,
+    "LostDataTests.ADestroyedBlockIsNamedAndFailsUntilItIsWrittenAgain": 70,
+    "MembershipSecurityTests.AClusterBecomesSecureUnderLoadAndThenServesOnlyThoseWithRights": 50,
+    "MirrorTests.AVolumeAndAShareFailOverWithNothingLost": 40,
+    "NewestS3ClientTests.AClientWorksWithAndWithoutTls": 60,
+    "OperatorEffectTests.AFlippedBitIsFoundByScrubAndRepaired": 50,
+    "PackageTests.ToolAndLibraryWorkInAnEmptyFolder": 180,
+    "PoolRemovalTests.ClonesComeBackOnlyAfterThePoolOfTheirParents": 40,
+    "RaftSimulationTests.SettingsAreLinearizableUnderFaults": 30,
+    "RehearsalTests.TenThousandOsdsAreRehearsed": 40,
+    "ReleasedDataTests.ThatOfOlderReleasesOpensWholeAndTakesWrites": 110,
+    "ReplaceDiskTests.WhatOnlyADeadDiskHeldIsGivenUpOnPurposeAndTheDiskIsReplaced": 40,
+    "S3Tests.AToolStoresATreeWhileItsGatewayAndAnOsdAreKilled": 40,
+    "TenantPageTests.TenantsWorkWithTheirOwnThingsAndSeeNothingElse": 60,
+    "VhostFuzzTests.AnyMessageIsAnsweredOrEndsOnlyItsConnection": 40,
+    "VhostFuzzTests.RingsThatChangeWhileTheyAreReadNeverReachMemoryThatIsNotShared": 40,
+    "VolumeCommandPairTests.ACommandBesideAnyOtherIsDoneOrChangesNothing": 50,
+    "VolumeModelTests.VolumesHoldWhatTheModelSaysThroughRacesAndKills": 200,
 }
 
 Test = tuple[str, str]  # the job's name, and the method's full name
