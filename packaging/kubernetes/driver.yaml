@@ -148,7 +148,7 @@ spec:
         - operator: Exists
       containers:
         - name: mapper
-          image: "storage:1.5.0"
+          image: "storage:1.6.0"
           imagePullPolicy: IfNotPresent
           args: [mapper, run]
           securityContext: {privileged: true}
@@ -210,7 +210,7 @@ spec:
         - operator: Exists
       initContainers:
         - name: identity
-          image: "storage:1.5.0"
+          image: "storage:1.6.0"
           imagePullPolicy: IfNotPresent
           args: [csi, copy-identity, /secret, --data=/run/storage-csi/csi.storage.cluster]
           # SELinux lets only a privileged container write to the host's folders.
@@ -224,7 +224,7 @@ spec:
             - {name: identity, mountPath: /run/storage-csi/csi.storage.cluster}
       containers:
         - name: driver
-          image: "storage:1.5.0"
+          image: "storage:1.6.0"
           imagePullPolicy: IfNotPresent
           args:
             - csi
@@ -359,7 +359,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: identity
-          image: "storage:1.5.0"
+          image: "storage:1.6.0"
           imagePullPolicy: IfNotPresent
           args: [csi, copy-identity, /secret, --data=/var/lib/storage/identity]
           securityContext:
@@ -376,7 +376,7 @@ spec:
             - {name: tmp, mountPath: /tmp}
       containers:
         - name: driver
-          image: "storage:1.5.0"
+          image: "storage:1.6.0"
           imagePullPolicy: IfNotPresent
           args:
             - csi

@@ -170,6 +170,10 @@ public static class FormatLevel
     /// <summary>Volumes may be shares, which older releases refuse and older gateways would not serve.</summary>
     public const byte Shares = SickDisks;
 
+    /// <summary>Daemons keep and exchange the records that prevent a silent loss, or name it. Those of level 6 would
+    /// refuse such records, or leave them stale.</summary>
+    public const byte NamedLosses = 7;
+
     /// <summary>The newest level that this build reads and writes.</summary>
-    public const byte Newest = SickDisks;
+    public const byte Newest = NamedLosses;
 }

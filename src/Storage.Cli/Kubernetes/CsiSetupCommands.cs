@@ -66,7 +66,7 @@ internal static class CsiSetupCommands
             "setup",
             "Makes the driver's identity, and prints what to apply in Kubernetes. The output holds the identity's "
                 + "key. A repeated command prints the same key.",
-            "storage csi setup --image registry.example.com/storage:1.5.0 | kubectl apply -f -",
+            "storage csi setup --image registry.example.com/storage:1.6.0 | kubectl apply -f -",
             "storage csi setup --secret-only --pool fast --namespace shop | kubectl apply -f -"
         )
         {

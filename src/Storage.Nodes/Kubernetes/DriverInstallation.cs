@@ -41,7 +41,7 @@ public sealed partial record DriverInstallation
     {
         Require(
             Image is null || ImageName().IsMatch(Image),
-            $"--image {Image}: write the name that the nodes pull, as in registry.example.com/storage:1.5.0."
+            $"--image {Image}: write the name that the nodes pull, as in registry.example.com/storage:1.6.0."
         );
         Require(
             VolumeName.IsValidPart(Pool) && (Namespace is null || VolumeName.IsValidPart(Namespace)),

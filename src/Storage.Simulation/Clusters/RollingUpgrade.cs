@@ -8,6 +8,8 @@ namespace Storage.Simulation.Clusters;
 /// </summary>
 internal sealed class RollingUpgrade
 {
+    private static readonly byte[] s_released = [FormatLevel.Receipts, FormatLevel.Gateways, FormatLevel.SickDisks];
+
     private readonly byte _older;
     private readonly int _draw;
     private bool _mayBeOlder = true;
@@ -19,7 +21,7 @@ internal sealed class RollingUpgrade
         var random = new Random(cluster.GetHashCode());
         Happens = random.NextDouble() < share;
         _draw = random.Next();
-        _older = random.Next(2) == 0 ? FormatLevel.Receipts : FormatLevel.Gateways; // releases 1.3 and 1.4
+        _older = s_released[random.Next(s_released.Length)];
     }
 
     /// <summary>Whether this run has an upgrade.</summary>
