@@ -17,7 +17,7 @@ internal sealed partial class PlacementGroup
         bool hasLeftovers
     )
     {
-        var group = new PlacementGroup(host, id, map, new PgInfo { IsComplete = !hasLeftovers }, history);
+        var group = new PlacementGroup(host, id, map, new PgInfo(isComplete: !hasLeftovers), history);
         group.State.HasLeftovers = hasLeftovers;
         group._store.Transaction.CreateCollection(group.State.Collection);
         group._store.Transaction.Touch(group.State.Collection, GroupStore.MetaObject);
@@ -38,7 +38,7 @@ internal sealed partial class PlacementGroup
         if (isUndecided && _state.Info.LastUpdate == PgVersion.Zero)
         {
             // No object and no log: this is a new copy like any other, with which a PG goes on whose data was given up.
-            _state.Info.IsComplete = true;
+            _state.Info.CompleteAsEmpty();
             _store.PersistInfo();
             _store.SubmitMeta();
         }

@@ -24,15 +24,18 @@ internal sealed partial class PlacementGroup
         int bitsBefore = PgSplit.BitsOf(_state.Id.Seed, countBefore);
         long objects = _state.Info.Objects,
             bytes = _state.Info.Bytes;
-        _state.Info.CountsEstimated |= objects > 0 || bytes != 0;
+        bool areEstimated = _state.Info.CountsEstimated || objects > 0 || bytes != 0;
         var children = new List<PlacementGroup>(seeds.Count);
         foreach (uint seed in seeds)
         {
             // Objects spread evenly over hashes; the next primary counts.
             var id = new PgId(_state.Id.Pool, seed);
             int halvings = Math.Min(PgSplit.BitsOf(seed, _state.Pool.PgCount) - bitsBefore, 62);
-            _state.Info.Objects -= objects >> halvings;
-            _state.Info.Bytes -= bytes >> halvings;
+            _state.Info.TakeCounts(
+                _state.Info.Objects - (objects >> halvings),
+                _state.Info.Bytes - (bytes >> halvings),
+                areEstimated
+            );
             if (!_host.Hosts(id))
             {
                 children.Add(MakeChild(id, objects >> halvings, bytes >> halvings));
@@ -84,8 +87,7 @@ internal sealed partial class PlacementGroup
         var child = new PlacementGroup(_host, id, _state.Map, _state.Info.Copy(), _state.History.Copy());
         child._lease.SharedUntil = _lease.SharedUntil;
         child._lease.Keep(_lease.PromisedUntil); // it was given for these objects too
-        child.State.Info.Objects = objects;
-        child.State.Info.Bytes = bytes;
+        child.State.Info.TakeCounts(objects, bytes, _state.Info.CountsEstimated);
         child._store.Transaction.CreateCollection(child.State.Collection);
         HandObjectsTo(child);
         Transaction transaction = child._store.Transaction;

@@ -124,7 +124,7 @@ internal sealed class GroupInbox(
                 },
                 from,
                 false,
-                new PgInfo { IsComplete = !groups.HasLeftovers(header.Group) }, // then it cannot serve at once
+                new PgInfo(isComplete: !groups.HasLeftovers(header.Group)), // then it cannot serve at once
                 past.TellWithoutCopy(in header),
                 TimeSpan.Zero,
                 lacksObjects: false

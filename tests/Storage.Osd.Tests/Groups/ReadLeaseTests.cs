@@ -78,7 +78,7 @@ public sealed class ReadLeaseTests
     private (RecordingHost Host, GroupState State, ReadLease Lease) Make(OsdId self)
     {
         var host = new RecordingHost(self);
-        var state = new GroupState(host, _id, _map, new PgInfo { IsComplete = true }, new PgHistory());
+        var state = new GroupState(host, _id, _map, new PgInfo(), new PgHistory());
         return (host, state, new ReadLease(host, host, state, () => _renewed++, () => default));
     }
 

@@ -19,10 +19,7 @@ public sealed class ReservationTests
         var id = new PgId(OsdCluster.Pool, 0);
         OsdId[] acting = map.Locate(id).Acting;
         _host = new RecordingHost(acting[0]);
-        _state = new GroupState(_host, id, map, new PgInfo { IsComplete = true }, new PgHistory())
-        {
-            Phase = GroupPhase.Active,
-        };
+        _state = new GroupState(_host, id, map, new PgInfo(), new PgHistory()) { Phase = GroupPhase.Active };
         _targets = [.. acting[1..].Order()];
         foreach (OsdId target in _targets)
         {
@@ -64,7 +61,7 @@ public sealed class ReservationTests
             var id = new PgId(OsdCluster.Pool, 0);
             OsdId[] acting = map.Locate(id).Acting;
             var host = new RecordingHost(acting[0]);
-            var state = new GroupState(host, id, map, new PgInfo { IsComplete = true }, new PgHistory());
+            var state = new GroupState(host, id, map, new PgInfo(), new PgHistory());
             foreach ((int at, OsdId member) in acting[1..].Index())
             {
                 state.Peers.Add(member, new PeerState(member, new Epoch(1)));

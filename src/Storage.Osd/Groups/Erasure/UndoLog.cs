@@ -101,7 +101,7 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
         {
             RemoveCommitted();
             ForgetCommitted();
-            state.Info.UndoAfter = _committed;
+            state.Info.EndUndoUpTo(_committed);
             store.PersistInfo();
             store.SubmitMeta();
         }
@@ -173,7 +173,7 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
 
         _kept = new(Kept.Where(kept => kept.Entry <= version));
         _committed = _committed < version ? _committed : version;
-        state.Info.UndoAfter = state.Info.UndoAfter < version ? state.Info.UndoAfter : version;
+        state.Info.AllowUndoAfter(version);
     }
 
     /// <summary>The PG is about to be split. Its slots stay with it, so what they hold moves to undo objects, which

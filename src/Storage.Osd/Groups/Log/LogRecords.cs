@@ -102,7 +102,7 @@ internal sealed class LogRecords(IGroupEnvironment host, GroupState state, Group
 
         host.Reached(RarePath.LogTrimmed);
         state.Log.Trim(to);
-        state.Info.LogTail = to;
+        state.Info.TrimTo(to);
         while (state.Log.TryDropDuplicate(host.Options.DuplicateEntries, out _))
         {
             host.Reached(RarePath.DuplicatesDropped);

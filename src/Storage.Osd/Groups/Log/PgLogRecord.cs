@@ -207,8 +207,7 @@ internal static class PgLogRecord
     {
         if (log.Count > 0 && log.Newest > info.LastUpdate)
         {
-            info.LastUpdate = log.Newest;
-            (info.LogTail, info.Objects, info.Bytes) = after;
+            info.Replay(log.Newest, after.Tail, after.Objects, after.Bytes);
         }
 
         log.Trim(info.LogTail);

@@ -103,17 +103,16 @@ internal sealed class Activation
                 "a primary undoes a write that it knows to have reached all members"
             );
             Invariant.Holds(_merger.TryMerge(segment), "a PG's log no longer meets the one that it has chosen");
-            (_state.Info.Objects, _state.Info.Bytes) = (authority.Objects, authority.Bytes);
-            _state.Info.CountsEstimated = authority.CountsEstimated;
+            _state.Info.TakeCounts(authority.Objects, authority.Bytes, authority.CountsEstimated);
         }
 
-        _state.Info.Shard = _shards?.ShardOf(_state.Self) ?? PgInfo.NoShard;
+        _state.Info.TakeShard(_shards?.ShardOf(_state.Self) ?? PgInfo.NoShard);
         if (_state.HasEnough)
         {
             // Fewer members accept no writes. Were their interval to count as started, its copies would be needed for
             // ever, and one disk that is lost afterwards would leave the PG incomplete though nothing was written to it
             // alone.
-            _state.Info.LastEpochStarted = _state.Interval;
+            _state.Info.NoteStarted(_state.Interval);
         }
 
         _store.PersistInfo();

@@ -64,7 +64,7 @@ internal sealed class LogMerger(
             }
         }
 
-        state.Info.LastUpdate = segment.Head > common ? segment.Head : common;
+        state.Info.EndLogAt(segment.Head > common ? segment.Head : common);
         Invariant.Holds(
             state.Log.Count == 0
                 ? state.Info.LastUpdate == state.Info.LogTail
@@ -95,7 +95,7 @@ internal sealed class LogMerger(
     {
         if (common < state.Info.LastUpdate && TryMerge(new LogSegment(common, [], [])))
         {
-            state.Info.CountsEstimated = true;
+            state.Info.DoubtCounts();
         }
     }
 
@@ -315,10 +315,7 @@ internal sealed class LogMerger(
         state.Log.Clear();
         faults.Reset();
         log.Clear();
-        state.Info.IsComplete = false;
-        state.Info.BackfillCursor = null;
-        state.Info.LogTail = segment.Tail;
-        state.Info.LastUpdate = segment.Head;
+        state.Info.BeginBackfill(segment.Tail, segment.Head);
         foreach (DuplicateEntry duplicate in segment.Duplicates)
         {
             state.Log.AddDuplicate(duplicate);

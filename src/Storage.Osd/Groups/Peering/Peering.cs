@@ -174,7 +174,7 @@ internal sealed class Peering
 
         if (best.LastEpochStarted > _state.Info.LastEpochStarted)
         {
-            _state.Info.LastEpochStarted = best.LastEpochStarted; // our log is the authority's
+            _state.Info.NoteStarted(best.LastEpochStarted); // our log is the authority's
             _store.PersistInfo();
             _store.SubmitMeta();
         }
@@ -264,11 +264,8 @@ internal sealed class Peering
         }
 
         _host.Reached(RarePath.AuthoritativeLogFetched);
-        _state.Info.LastEpochStarted =
-            info.LastEpochStarted > _state.Info.LastEpochStarted ? info.LastEpochStarted : _state.Info.LastEpochStarted;
-        _state.Info.Objects = info.Objects;
-        _state.Info.Bytes = info.Bytes;
-        _state.Info.CountsEstimated = info.CountsEstimated;
+        _state.Info.NoteStarted(info.LastEpochStarted);
+        _state.Info.TakeCounts(info.Objects, info.Bytes, info.CountsEstimated);
         _store.PersistInfo();
         _store.SubmitMeta();
         WaitToActivate();

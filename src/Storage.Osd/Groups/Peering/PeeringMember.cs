@@ -175,12 +175,10 @@ internal sealed class PeeringMember(
                 host.Reached(RarePath.ShardChanged);
             }
 
-            state.Info.Shard = shard;
+            state.Info.TakeShard(shard);
             state.IsReplicaActive = true;
-            state.Info.LastEpochStarted = started < state.Info.LastEpochStarted ? state.Info.LastEpochStarted : started;
-            state.Info.Objects = objects;
-            state.Info.Bytes = bytes;
-            state.Info.CountsEstimated = estimated;
+            state.Info.NoteStarted(started);
+            state.Info.TakeCounts(objects, bytes, estimated);
         }
 
         store.PersistInfo();

@@ -52,7 +52,7 @@ internal sealed class ObjectCounts(
     /// <summary>How long versions were that were given up is not known.</summary>
     public void Doubt()
     {
-        state.Info.CountsEstimated = true;
+        state.Info.DoubtCounts();
         _countedTo = null;
         store.PersistInfo();
     }
@@ -122,9 +122,7 @@ internal sealed class ObjectCounts(
             return;
         }
 
-        state.Info.Objects = _objects;
-        state.Info.Bytes = _bytes;
-        state.Info.CountsEstimated = false;
+        state.Info.NoteCounted(_objects, _bytes);
         _countedTo = null;
         store.PersistInfo();
         store.SubmitMeta();

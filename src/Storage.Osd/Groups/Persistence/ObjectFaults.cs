@@ -270,7 +270,7 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
             errors += _findings.ContainsKey(id) ? 0 : 1;
         }
 
-        state.Info.ScrubErrors = errors;
+        state.Info.NoteScrubErrors(errors);
     }
 
     /// <summary>Copies that a scrub found bad go, or count as missing until they are replaced. Submitted by the

@@ -123,8 +123,7 @@ internal sealed class Backfiller
         if (backfill.IsBatchDone)
         {
             // From here on writes to the batch's objects go with their data: the target has what they build on.
-            peer.Info.IsComplete = backfill.End is null;
-            peer.Info.BackfillCursor = backfill.End;
+            peer.Info.AdvanceBackfill(backfill.End);
             backfill.EndBatch();
             backfill.Advancing = true;
             SendProgress(peer);
@@ -342,16 +341,8 @@ internal sealed class Backfiller
         _progress = null;
         if (!_state.Info.IsComplete)
         {
-            Invariant.Holds(
-                complete
-                    || (
-                        cursor is not null
-                        && (_state.Info.BackfillCursor is null || cursor >= _state.Info.BackfillCursor)
-                    ),
-                "a backfill cursor goes back"
-            );
-            _state.Info.IsComplete = complete;
-            _state.Info.BackfillCursor = complete ? null : cursor;
+            Invariant.Holds(complete || cursor is not null, "a backfill cursor goes back to the start");
+            _state.Info.AdvanceBackfill(complete ? null : cursor);
             _store.PersistInfo();
         }
 

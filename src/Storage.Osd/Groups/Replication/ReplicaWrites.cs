@@ -219,15 +219,11 @@ internal sealed class ReplicaWrites(
             "a write without its data reaches a copy that has the object"
         );
         ObjectId[] missing = write.Behind.Length > 0 ? TakeClonesBehind(write) : [];
-        PgVersion before = state.Info.LastUpdate;
-        PgVersion trim = write.Counts.TrimTo <= before ? write.Counts.TrimTo : PgVersion.Zero;
+        PgVersion trim = write.Counts.TrimTo <= state.Info.LastUpdate ? write.Counts.TrimTo : PgVersion.Zero;
         store.Transaction.Append(write.Transaction);
         store.Unshared.BeforeWrite(write.Entry, write.Transaction, store.Transaction);
         SnapshotIndex.Follow(host.Store, store.Transaction, state.Collection, write.Entry.Object, write.Transaction);
-        state.Info.LastUpdate = write.Entry.Version;
-        (long objects, long bytes, bool estimated) = (state.Info.Objects, state.Info.Bytes, state.Info.CountsEstimated);
-        state.Info.Objects = write.Counts.Objects;
-        state.Info.Bytes = write.Counts.Bytes;
+        PgInfo.BeforeWrite before = state.Info.Append(write.Entry.Version, write.Counts.Objects, write.Counts.Bytes);
         if (write.Entry.IsLost)
         {
             counts.Doubt();
@@ -236,10 +232,7 @@ internal sealed class ReplicaWrites(
         log.AppendWrite(write.Entry, trim > state.Info.LogTail ? trim : state.Info.LogTail, packedEntry);
         if (!store.TrySubmit(CommitKind.ReplicaWrite, write.Primary, write.Entry.Version))
         {
-            state.Info.LastUpdate = before;
-            state.Info.Objects = objects;
-            state.Info.Bytes = bytes;
-            state.Info.CountsEstimated = estimated;
+            state.Info.TakeBack(in before);
             foreach ((ObjectId id, PgVersion need, bool isDamaged) in wereMissing)
             {
                 faults.RestoreMissing(id, need, isDamaged);

@@ -128,7 +128,6 @@ internal sealed class Replication : IEntryWriter
         );
         ObjectId id = write.Entry.Object;
         PgVersion version = write.Entry.Version;
-        Invariant.Holds(version > _state.Info.LastUpdate, "a new write is not newer than the last one");
         if (!write.Entry.IsLost)
         {
             write.Entry = write.Entry with
@@ -138,13 +137,11 @@ internal sealed class Replication : IEntryWriter
             };
         }
 
-        PgVersion before = _state.Info.LastUpdate;
-        long objects = _state.Info.Objects,
-            bytes = _state.Info.Bytes;
-        bool estimated = _state.Info.CountsEstimated;
-        _state.Info.Objects += objectsAdded;
-        _state.Info.Bytes += bytesAdded;
-        _state.Info.LastUpdate = version;
+        PgInfo.BeforeWrite before = _state.Info.Append(
+            version,
+            _state.Info.Objects + objectsAdded,
+            _state.Info.Bytes + bytesAdded
+        );
         if (write.Entry.IsLost)
         {
             _counts.Doubt();
@@ -167,10 +164,7 @@ internal sealed class Replication : IEntryWriter
         long used = _host.Store.Usage.UsedBytes;
         if (!_store.TrySubmit(CommitKind.LocalWrite, version: version))
         {
-            _state.Info.LastUpdate = before;
-            _state.Info.Objects = objects;
-            _state.Info.Bytes = bytes;
-            _state.Info.CountsEstimated = estimated;
+            _state.Info.TakeBack(in before);
             return false;
         }
 
@@ -187,8 +181,8 @@ internal sealed class Replication : IEntryWriter
             _store.Removed.Add(id, _lastKept = version);
         }
 
-        _events.OnWritten(id, _state.Info.Objects - objects, _state.Info.Bytes - bytes);
-        _counts.OnWrite(id, _state.Info.Objects - objects, _state.Info.Bytes - bytes);
+        _events.OnWritten(id, objectsAdded, bytesAdded);
+        _counts.OnWrite(id, objectsAdded, bytesAdded);
         _log.Trim(write.Counts.TrimTo);
         _inFlight.Enqueue(write);
         _lastTraced = write.Operation?.Durable is null ? _lastTraced : version;

@@ -113,8 +113,7 @@ internal sealed class ScrubFindings(
         long lastDeep = reader.ReadInt64();
         if (from == state.Primary && state.IsReplicaActive)
         {
-            state.Info.LastScrub = last;
-            state.Info.LastDeepScrub = lastDeep;
+            state.Info.NoteScrubbed(last, lastDeep);
             faults.ClearFindings();
             for (int i = reader.ReadCount(ScrubFinding.SmallestLength); i > 0; i--)
             {
@@ -189,13 +188,17 @@ internal sealed class ScrubFindings(
             if (peer.HasInfo && peer.Exists)
             {
                 missed |= peer.Info.LastScrub > state.Info.LastScrub && peer.Info.ScrubErrors > 0;
-                state.Info.LastScrub = Math.Max(state.Info.LastScrub, peer.Info.LastScrub);
-                state.Info.LastDeepScrub = Math.Max(state.Info.LastDeepScrub, peer.Info.LastDeepScrub);
+                state.Info.NoteScrubbed(
+                    Math.Max(state.Info.LastScrub, peer.Info.LastScrub),
+                    Math.Max(state.Info.LastDeepScrub, peer.Info.LastDeepScrub)
+                );
             }
         }
 
-        state.Info.LastScrub = state.Info.LastScrub == 0 ? host.UnixMilliseconds : state.Info.LastScrub;
-        state.Info.LastDeepScrub = state.Info.LastDeepScrub == 0 ? host.UnixMilliseconds : state.Info.LastDeepScrub;
+        state.Info.NoteScrubbed(
+            state.Info.LastScrub == 0 ? host.UnixMilliseconds : state.Info.LastScrub,
+            state.Info.LastDeepScrub == 0 ? host.UnixMilliseconds : state.Info.LastDeepScrub
+        );
         if (last != state.Info.LastScrub || lastDeep != state.Info.LastDeepScrub)
         {
             store.PersistInfo();

@@ -384,22 +384,19 @@ internal sealed class Scrubber
     {
         if (scrub.Uncertain == 0 && _state.Info.CountsEstimated)
         {
-            _state.Info.CountsEstimated = false;
+            _state.Info.NoteCounted(scrub.Objects, scrub.Bytes);
             _counts.Restart();
-            _state.Info.Objects = scrub.Objects;
-            _state.Info.Bytes = scrub.Bytes;
         }
 
         if (scrub.Uncertain == 0 && (scrub.Objects != _state.Info.Objects || scrub.Bytes != _state.Info.Bytes))
         {
             _host.Reached(RarePath.ScrubStatisticsWrong);
             _host.Counters.StatisticsErrors++;
-            _state.Info.Objects = scrub.Objects;
-            _state.Info.Bytes = scrub.Bytes;
+            _state.Info.NoteCounted(scrub.Objects, scrub.Bytes);
         }
 
-        _state.Info.LastScrub = _host.UnixMilliseconds;
-        _state.Info.LastDeepScrub = scrub.Deep ? _state.Info.LastScrub : _state.Info.LastDeepScrub;
+        long now = _host.UnixMilliseconds;
+        _state.Info.NoteScrubbed(now, scrub.Deep ? now : _state.Info.LastDeepScrub);
         _host.Counters.Scrubs++;
     }
 
