@@ -45,7 +45,7 @@ internal sealed partial class PlacementGroup
 
         bool wasPrimary = _state.IsPrimary;
         _state.TakeMap(next, pool, mapping);
-        _operations.PrimarySince = wasPrimary ? _operations.PrimarySince : next.Epoch;
+        _admission.PrimarySince = wasPrimary ? _admission.PrimarySince : next.Epoch;
         SplitIfGrown(count, phase, backfilling);
     }
 
@@ -71,7 +71,7 @@ internal sealed partial class PlacementGroup
         _state.History.KnownFrom = next.Epoch;
         _state.History.IntervalUncertain = true;
         _state.TakeMap(next, next.FindPool(_state.Id.Pool)!, next.Locate(_state.Id));
-        _operations.PrimarySince = next.Epoch;
+        _admission.PrimarySince = next.Epoch;
         SplitIfGrown(count, phase, backfilling);
     }
 

@@ -329,24 +329,14 @@ internal sealed partial class PlacementGroup
             return true;
         }
 
-        // The object itself says which shard it is. That attribute is in memory only now.
-        if (
-            _store.IsOtherShard(operation.Object)
-            || (_state.Pool.Tiering is not null && !_tierGate.AdmitsDirectRead(operation))
-        )
-        {
-            return false;
-        }
-
-        operation.Target = _snapshots.Resolve(operation);
-        if (operation.Target != operation.Object && _store.HasGarbledMap(operation.Target))
+        if (!_admission.AdmitsDirectRead(operation))
         {
             return false;
         }
 
         _host.Reached(RarePath.DirectRead);
         _host.Counters.DirectReads++;
-        CarryOut(operation);
+        _operations.ExecuteDirectRead(operation);
         return true;
     }
 

@@ -84,9 +84,7 @@ internal sealed partial class PlacementGroup
     private readonly OperationFetches _operationFetches;
     private readonly OperationQueue _operations;
     private readonly TierGate _tierGate;
-    private readonly MoverSteps _moverSteps;
-    private readonly ClientWrites _clientWrites;
-    private readonly ClientReads _clientReads;
+    private readonly Admission _admission;
     private readonly GroupReport _report;
 
     private PlacementGroup(IPlacementGroupHost host, PgId id, ClusterMap map, PgInfo info, PgHistory history)
@@ -192,58 +190,51 @@ internal sealed partial class PlacementGroup
         );
         _messageFetches = new MessageFetches(host, _state, _replicaWrites, _receiver);
         _operationFetches = new OperationFetches(host, _state, _snapshots);
+        _tierGate = new TierGate(host, _state, _snapshots, id => _operations!.RetryObject(id));
+        LostLog = new LostLogGate(host, _state, _store, _snapshots, gate, _replication, _peering.Activation);
+        _admission = new Admission(
+            host,
+            _state,
+            _store,
+            _snapshots,
+            _faults,
+            _findings,
+            _scrubber,
+            _recoveries,
+            gate,
+            _lease,
+            _operationFetches,
+            _salvage.Reads,
+            LostLog,
+            _tierGate
+        )
+        {
+            PrimarySince = history.SameIntervalSince,
+        };
         _operations = new OperationQueue(
             host,
             _state,
-            _snapshots,
-            _scrubber,
+            _admission,
             _recovery,
             gate,
             _lease,
             _operationFetches,
             _store.Erasure?.Writes,
-            _salvage.Reads,
-            CarryOut
-        )
-        {
-            PrimarySince = history.SameIntervalSince,
-        };
-        _tierGate = new TierGate(host, _state, _snapshots, _replication, _operations);
-        _moverSteps = new MoverSteps(host, _state, _store, _snapshots, gate, _replication, _operations, _tierGate);
-        LostLog = new LostLogGate(
-            host,
-            _state,
-            _store,
-            _snapshots,
-            gate,
+            _replication,
             _tierGate,
-            _replication,
-            _operations,
-            _peering.Activation
-        );
-        _operations.WaitsForMover = _tierGate.Blocks;
-        _clientWrites = new ClientWrites(
-            host,
-            _state,
-            _store,
-            _faults,
-            _snapshots,
-            _recoveries,
-            gate,
-            _replication,
-            _operations,
-            _tierGate
-        );
-        _clientReads = new ClientReads(
-            host,
-            _state,
-            _store,
-            _reads,
-            _faults,
-            _snapshots,
-            _salvage.Reads,
-            _replication,
-            _operations
+            new MoverSteps(host, _state, _store, _snapshots, gate, _replication, _tierGate),
+            new ClientWrites(host, _state, _store, _faults, _snapshots, _recoveries, gate, _replication, _tierGate),
+            new ClientReads(
+                host,
+                _state,
+                _store,
+                _reads,
+                _faults,
+                _snapshots,
+                _salvage.Reads,
+                _replication,
+                (read, verdict) => _operations!.TakeBack(read, verdict)
+            )
         );
         _report = new GroupReport(
             host,
@@ -334,55 +325,6 @@ internal sealed partial class PlacementGroup
         }
 
         _store.Erasure?.Reader.Resend(peer); // behind the writes that it may ask for
-    }
-
-    private void CarryOut(ClientOperation operation)
-    {
-        if (_state.IsPrimary && _salvage.Reads.LeadsPastDamage(operation) && !_tierGate.Admits(operation))
-        {
-            return;
-        }
-
-        ObjectId used = operation.IsWrite ? operation.Object : operation.Target;
-        if (_state.Layout is not null && _state.IsPrimary && used.Name.Length > 0 && _faults.MarkIfGarbled(used))
-        {
-            _operations.WaitFor(operation, used);
-            return;
-        }
-
-        if (_state.IsPrimary && !_recoveries.Operations.ContainsKey(used) && _faults.MarkIfBlamed(used))
-        {
-            _findings.ShareSoon();
-            _operations.WaitFor(operation, used);
-            return;
-        }
-
-        if (!LostLog.Admits(operation))
-        {
-            return;
-        }
-
-        // SalvageReads has judged the tier of an object that is missing here.
-        if (
-            _state.Pool.Tiering is not null
-            && _state.IsPrimary
-            && !_state.Missing.ContainsKey(operation.Object)
-            && (!_tierGate.Admits(operation) || (operation.IsMover && _moverSteps.TryRun(operation)))
-        )
-        {
-            return;
-        }
-
-        operation.Queued = _host.Now - operation.Arrived;
-        _host.Counters.QueueLatency.Add(operation.Queued);
-        if (operation.IsWrite)
-        {
-            _clientWrites.Run(operation);
-        }
-        else
-        {
-            _clientReads.Run(operation);
-        }
     }
 
     /// <summary>Gives the unfound objects up, as an operator says.</summary>

@@ -27,7 +27,7 @@ internal sealed class ClientReads
     private readonly SnapshotClones _snapshots;
     private readonly SalvageReads _salvage;
     private readonly Replication _replication;
-    private readonly IOperationWaits _waits;
+    private readonly Action<ClientOperation, Verdict?> _takeBack;
     private readonly StoredListing _listing;
     private readonly SnapshotChanges _changes;
     private readonly Spares<ClientRead> _spares;
@@ -41,7 +41,7 @@ internal sealed class ClientReads
         SnapshotClones snapshots,
         SalvageReads salvage,
         Replication replication,
-        IOperationWaits waits
+        Action<ClientOperation, Verdict?> takeBack
     )
     {
         _host = host;
@@ -52,18 +52,19 @@ internal sealed class ClientReads
         _snapshots = snapshots;
         _salvage = salvage;
         _replication = replication;
-        _waits = waits;
+        _takeBack = takeBack;
         _spares = host.Pools.Reads;
         _listing = new StoredListing(host, state, snapshots, store.Usage);
         _changes = new SnapshotChanges(host, state, snapshots);
     }
 
-    public void Run(ClientOperation operation)
+    /// <summary>Begins a read that was admitted.</summary>
+    /// <returns>Null if it is under way.</returns>
+    public Verdict? Run(ClientOperation operation)
     {
         if (!_snapshots.TryJudge(operation, out _, out ResultCode refusal))
         {
-            _waits.Refuse(operation, refusal);
-            return;
+            return new Verdict.Refuse(refusal);
         }
 
         // Invariant 5: the lease was just checked. The value read now is the newest there is, and is shown only once
@@ -161,6 +162,7 @@ internal sealed class ClientReads
         operation.HoldForAnswer((int)read.Bytes);
         _host.Counters.Reads += Housekeeping.Includes(operation, _state.Map) ? 0 : 1;
         FinishRead(read);
+        return null;
     }
 
     private ResultCode ListStored(ClientRead read, in OperationStep step)
@@ -273,15 +275,15 @@ internal sealed class ClientReads
             Recycle(read);
             if (_state.IsRemoved || !_state.IsPrimary)
             {
-                _host.Drop(operation);
+                _takeBack(operation, Verdict.Dropped);
             }
             else if (_store.Erasure?.Reader.IsHeld(operation.Object) == true)
             {
-                _waits.WaitForRows(operation);
+                _takeBack(operation, Verdict.WaitFor(WaitReason.Gathering));
             }
             else if (!same || _store.Erasure is not null) // the gather has told why it failed
             {
-                _waits.Execute(operation);
+                _takeBack(operation, null);
             }
             else
             {
@@ -320,6 +322,6 @@ internal sealed class ClientReads
             _faults.MarkDamaged(operation.Target);
         }
 
-        _waits.Execute(operation);
+        _takeBack(operation, null);
     }
 }

@@ -18,7 +18,6 @@ internal sealed class ClientWrites
     private readonly RecoveryOperations _recoveries;
     private readonly WriteGate _gate;
     private readonly Replication _replication;
-    private readonly IOperationWaits _waits;
     private readonly TierGate _tiers;
     private readonly WriteRoom _room;
     private readonly WireWriter _steps;
@@ -32,7 +31,6 @@ internal sealed class ClientWrites
         RecoveryOperations recoveries,
         WriteGate gate,
         Replication replication,
-        IOperationWaits waits,
         TierGate tiers
     )
     {
@@ -44,49 +42,49 @@ internal sealed class ClientWrites
         _recoveries = recoveries;
         _gate = gate;
         _replication = replication;
-        _waits = waits;
         _tiers = tiers;
         _steps = host.Pools.Outcomes;
         _room = new WriteRoom(host, state);
     }
 
-    public void Run(ClientOperation operation)
+    /// <summary>Carries out a write that was admitted.</summary>
+    /// <returns>Null if it is under way or has been answered as a repetition.</returns>
+    public Verdict? Run(ClientOperation operation)
     {
         if (_state.Log.TryFindOperation(operation.Id, out PgVersion known))
         {
             AnswerRetry(operation, known);
-            return;
+            return null;
         }
 
         if (!_snapshots.TryJudge(operation, out ulong newest, out ResultCode refusal))
         {
-            _waits.Refuse(operation, refusal);
-            return;
+            return new Verdict.Refuse(refusal);
         }
 
         SnapHead head = _snapshots.Peek(operation.Object);
         if (newest > head.Sequence && _recoveries.IsBeingCopied(operation.Object.WithSnapshot(newest)))
         {
             // What is there is being removed from a copy that is filled.
-            _waits.WaitFor(operation, operation.Object.WithSnapshot(newest));
-            return;
+            return Verdict.WaitForRecovery(operation.Object.WithSnapshot(newest));
         }
 
         if (newest > head.Sequence && operation.IsRemoval && !_gate.IsOpen(operation.Object))
         {
-            _waits.WaitFor(operation, operation.Object); // every member has to keep it as a clone
-            return;
+            return Verdict.WaitForRecovery(operation.Object); // every member has to keep it as a clone
         }
 
         InFlightWrite write = _replication.Rent();
-        if (!TryCarryOut(operation, write, in head, newest))
+        Verdict? verdict = CarryOut(operation, write, in head, newest);
+        if (verdict is not null)
         {
             _replication.Recycle(write);
         }
+
+        return verdict;
     }
 
-    // A stage that returns false has answered the operation, or has made it wait.
-    private bool TryCarryOut(ClientOperation operation, InFlightWrite write, in SnapHead head, ulong newest)
+    private Verdict? CarryOut(ClientOperation operation, InFlightWrite write, in SnapHead head, ulong newest)
     {
         var evaluation = new WriteEvaluation(
             _state.Content,
@@ -105,102 +103,97 @@ internal sealed class ClientWrites
         ResultCode result = evaluation.Run();
         if (result != ResultCode.Ok || write.Transaction.Count == 0)
         {
-            AnswerUnwritten(operation, result, in evaluation);
-            return false;
+            return AnswerUnwritten(operation, result, in evaluation);
         }
 
-        return TryPlace(operation, in evaluation)
-            && TryFindRoom(operation, write, in evaluation, clones: newest > head.Sequence)
-            && TryOpenRollbackSource(operation, evaluation.RollbackSource)
-            && TryEncode(operation, write, Math.Max(newest, head.Sequence))
-            && TryCommit(operation, write, in evaluation, in head, newest);
+        return Place(operation, in evaluation)
+            ?? FindRoom(operation, write, in evaluation, clones: newest > head.Sequence)
+            ?? OpenRollbackSource(evaluation.RollbackSource)
+            ?? Encode(operation, write, Math.Max(newest, head.Sequence))
+            ?? Commit(operation, write, in evaluation, in head, newest);
     }
 
-    private void AnswerUnwritten(ClientOperation operation, ResultCode result, in WriteEvaluation evaluation) =>
+    private Verdict AnswerUnwritten(ClientOperation operation, ResultCode result, in WriteEvaluation evaluation)
+    {
         _replication.Answer(operation, result, evaluation.Prior, evaluation.Answered, _steps.WrittenSpan, default);
+        return Verdict.Finished;
+    }
 
     // A new object may belong in another tier.
-    private bool TryPlace(ClientOperation operation, in WriteEvaluation evaluation)
+    private Verdict? Place(ClientOperation operation, in WriteEvaluation evaluation)
     {
         if (!evaluation.Exists || evaluation.Prior != PgVersion.Zero)
         {
-            return true;
+            return null;
         }
 
         if (_state.Map.Level >= FormatLevel.Tiers && !Placement.HasHashOfName(operation.Object))
         {
             // Any pool may get tiers or another redundancy, and movers find objects by their names.
-            _waits.Refuse(operation, ResultCode.Invalid);
-            return false;
+            return new Verdict.Refuse(ResultCode.Invalid);
         }
 
-        return _state.Pool.Tiering is null || !_tiers.TryPlaceElsewhere(operation);
+        return _state.Pool.Tiering is null ? null : _tiers.PlaceNew(operation);
     }
 
-    private bool TryFindRoom(ClientOperation operation, InFlightWrite write, in WriteEvaluation evaluation, bool clones)
+    private Verdict? FindRoom(
+        ClientOperation operation,
+        InFlightWrite write,
+        in WriteEvaluation evaluation,
+        bool clones
+    )
     {
         if (_room.IsEnough(operation, write.Transaction, in evaluation, clones))
         {
-            return true;
+            return null;
         }
 
         _host.Reached(RarePath.NoSpace);
-        bool waits =
-            (_room.MayFitSoon && _waits.TryWaitForSpace(operation))
-            || (_state.Pool.Tiering is not null && _tiers.TrySpill(operation));
-        if (!waits)
-        {
-            AnswerUnwritten(operation, ResultCode.NoSpace, in evaluation);
-        }
-
-        return false;
+        return (_room.MayFitSoon ? _room.AwaitReturn(operation) : null)
+            ?? (_state.Pool.Tiering is null ? null : _tiers.Spill(operation))
+            ?? AnswerUnwritten(operation, ResultCode.NoSpace, in evaluation);
     }
 
-    private bool TryOpenRollbackSource(ClientOperation operation, ObjectId? source)
+    private Verdict? OpenRollbackSource(ObjectId? source)
     {
         if (source is null)
         {
-            return true;
+            return null;
         }
 
         if (!_gate.IsOpen(source) || _faults.MarkIfGarbled(source))
         {
-            _waits.WaitFor(operation, source);
-            return false;
+            return Verdict.WaitForRecovery(source);
         }
 
         _host.Reached(RarePath.RolledBackToSnapshot);
-        return true;
+        return null;
     }
 
-    private bool TryEncode(ClientOperation operation, InFlightWrite write, ulong sequence)
+    private Verdict? Encode(ClientOperation operation, InFlightWrite write, ulong sequence)
     {
         if (_store.Erasure?.Writes is not { } shards)
         {
-            return true;
+            return null;
         }
 
-        ObjectId id = operation.Object;
-        WriteEncoding encoding = shards.Encode(id, write, BlockMap.TagAfter(sequence));
+        WriteEncoding encoding = shards.Encode(operation.Object, write, BlockMap.TagAfter(sequence));
         if (encoding == WriteEncoding.Done)
         {
-            return true;
+            return null;
         }
 
         if (encoding == WriteEncoding.TooLarge)
         {
-            _waits.Refuse(operation, ResultCode.TooLarge);
-            return false;
+            return new Verdict.Refuse(ResultCode.TooLarge);
         }
 
         _host.Reached(RarePath.WaitedForOldBlocks);
         operation.HoldForAnswer(shards.LackingBytes); // a few bytes can make this OSD gather megabytes
-        _waits.WaitForRows(operation);
-        shards.Gather(id);
-        return false;
+        return Verdict.WaitFor(WaitReason.OldBlocks);
     }
 
-    private bool TryCommit(
+    private Verdict? Commit(
         ClientOperation operation,
         InFlightWrite write,
         in WriteEvaluation evaluation,
@@ -262,12 +255,7 @@ internal sealed class ClientWrites
         )
         {
             _host.Reached(RarePath.NoSpace);
-            if (!_waits.TryWaitForSpace(operation))
-            {
-                _waits.Refuse(operation, ResultCode.NoSpace);
-            }
-
-            return false;
+            return _room.AwaitReturn(operation) ?? new Verdict.Refuse(ResultCode.NoSpace);
         }
 
         _store.Erasure?.Cache.OnWritten(write, _state.Layout!);
@@ -278,7 +266,7 @@ internal sealed class ClientWrites
             _host.Counters.WriteBytes += operation.Data.Length;
         }
 
-        return true;
+        return null;
     }
 
     // The operation was done before. Its first outcome stands; while that is not durable everywhere, the retry waits

@@ -6,23 +6,24 @@ using Storage.Reactor;
 
 namespace Storage.Osd;
 
-/// <summary>Where client operations wait, and in which order they go on.</summary>
-internal sealed class OperationQueue : IOperationWaits
+/// <summary>Where client operations wait, and in which order they go on. It acts on what <see cref="Admission"/> and
+/// the duties that carry operations out have decided.</summary>
+internal sealed class OperationQueue(
+    IPlacementGroupHost host,
+    GroupState state,
+    Admission admission,
+    Recovery recovery,
+    WriteGate gate,
+    ReadLease lease,
+    OperationFetches fetches,
+    ShardWrites? shardWrites,
+    Replication replication,
+    TierGate tiers,
+    MoverSteps moverSteps,
+    ClientWrites writes,
+    ClientReads reads
+) : IWaitingLine
 {
-    private static readonly TimeSpan s_longestSpaceWait = TimeSpan.FromSeconds(30);
-    private readonly IPlacementGroupHost _host;
-    private readonly GroupState _state;
-    private readonly SnapshotClones _snapshots;
-    private readonly Scrubber _scrubber;
-    private readonly Recovery _recovery;
-    private readonly WriteGate _gate;
-    private readonly ReadLease _lease;
-    private readonly OperationFetches _fetches;
-    private readonly ShardWrites? _shardWrites;
-    private readonly SalvageReads _salvage;
-    private readonly Action<ClientOperation> _carryOut;
-    private readonly Action<ClientOperation, ObjectId> _fetched;
-
     private readonly Queue<ClientOperation> _forActive = new();
     private readonly Dictionary<ObjectId, Queue<ClientOperation>> _forObject = [];
     private readonly List<ClientOperation> _forLease = [];
@@ -30,39 +31,7 @@ internal sealed class OperationQueue : IOperationWaits
     // Objects with operations for which the disk has room once what was freed came back.
     private readonly List<ObjectId> _forSpace = [];
 
-    public OperationQueue(
-        IPlacementGroupHost host,
-        GroupState state,
-        SnapshotClones snapshots,
-        Scrubber scrubber,
-        Recovery recovery,
-        WriteGate gate,
-        ReadLease lease,
-        OperationFetches fetches,
-        ShardWrites? shardWrites,
-        SalvageReads salvage,
-        Action<ClientOperation> carryOut
-    )
-    {
-        _host = host;
-        _state = state;
-        _snapshots = snapshots;
-        _scrubber = scrubber;
-        _recovery = recovery;
-        _gate = gate;
-        _lease = lease;
-        _fetches = fetches;
-        _shardWrites = shardWrites;
-        _salvage = salvage;
-        _carryOut = carryOut;
-        _fetched = (_, id) => RetryObject(id);
-    }
-
-    /// <summary>While this OSD is the primary: no other one was in any map since this one.</summary>
-    public Epoch PrimarySince { get; set; }
-
-    /// <summary>Tells whether operations on an object wait for a mover.</summary>
-    public Func<ObjectId, bool>? WaitsForMover { get; set; }
+    public Action<ClientOperation, ObjectId> OnFetched => field ??= (_, id) => RetryObject(id);
 
     /// <summary>Operations that wait for the group.</summary>
     public int ForActive => _forActive.Count;
@@ -88,181 +57,153 @@ internal sealed class OperationQueue : IOperationWaits
         }
     }
 
+    public Queue<ClientOperation>? WaitingFor(ObjectId id) => _forObject.GetValueOrDefault(id);
+
+    public bool HasEarlierForGroup(ClientOperation operation) =>
+        _forActive.Any(earlier =>
+            earlier.Id.Client == operation.Id.Client
+            && earlier.Id.Sequence < operation.Id.Sequence
+            && earlier.Object == operation.Object
+        );
+
     /// <summary>Takes a client's operation; this OSD is the primary in a map at least as new as the client's.</summary>
     public void Execute(ClientOperation operation)
     {
-        Invariant.Holds(_state.IsPrimary, "a client operation is carried out by an OSD that is not the primary");
-        if (!_state.Holds(operation.Object.Hash))
+        Invariant.Holds(state.IsPrimary, "a client operation is carried out by an OSD that is not the primary");
+        if ((admission.Judge(operation, this, MoverReport.None) ?? CarryOut(operation)) is { } verdict)
         {
-            _host.Reached(RarePath.OperationRerouted); // it was under way when the PG was split
-            _host.Reroute(operation);
+            Follow(operation, verdict, isResumed: false);
         }
-        else if (_state.IsFenced(operation))
+    }
+
+    /// <summary>Carries out a read that a member may answer although it is not the primary.</summary>
+    public void ExecuteDirectRead(ClientOperation read)
+    {
+        CountQueued(read);
+        if (reads.Run(read) is { } verdict)
         {
-            Refuse(operation, ResultCode.Blocklisted);
+            Follow(read, verdict, isResumed: false);
         }
-        else if (operation.MapEpoch < PrimarySince)
+    }
+
+    /// <summary>Takes a read back that has begun and could not be answered.</summary>
+    /// <param name="read">The read.</param>
+    /// <param name="verdict">Null to judge it again at once.</param>
+    public void TakeBack(ClientOperation read, Verdict? verdict)
+    {
+        if (verdict is null)
         {
-            // Another OSD was the primary meanwhile. It may have answered a later sending, so that this one must have
-            // no effect any more.
-            _host.Drop(operation);
-        }
-        else if (
-            _forObject.TryGetValue(operation.Object, out Queue<ClientOperation>? queue) && !MayPass(operation, queue)
-        )
-        {
-            // Behind those that came before, also while clients are paused: those go to the group's queue later.
-            queue.Enqueue(operation);
-            _fetches.ReadAhead(operation);
-        }
-        else if (!_state.CanServe)
-        {
-            _host.Reached(
-                _state.Phase == GroupPhase.Active && !_state.HasEnough
-                    ? RarePath.WaitedForMinSize
-                    : RarePath.WaitedForActive
-            );
-            _forActive.Enqueue(operation);
+            Execute(read);
         }
         else
         {
-            Run(operation);
+            Follow(read, verdict, isResumed: false);
         }
     }
 
-    // A mover does not line up, because the others may be waiting for it. Nor does a read of sound bytes, while the
-    // others wait for an OSD that has the damaged ones. It only stays behind its own client's writes.
-    private bool MayPass(ClientOperation operation, Queue<ClientOperation> queue)
+    private Verdict? CarryOut(ClientOperation operation)
     {
-        if (operation.IsMover || !_state.Unfound.Contains(operation.Object))
+        if (operation.IsMover && state.Pool.Tiering is not null && moverSteps.TryRun(operation, out Verdict? verdict))
         {
-            return operation.IsMover;
+            return verdict;
         }
 
-        foreach (ClientOperation earlier in queue)
-        {
-            if (earlier.IsWrite && earlier.Id.Client == operation.Id.Client)
-            {
-                return false;
-            }
-        }
-
-        return _state.CanServe && _salvage.TryAdmit(operation);
+        CountQueued(operation);
+        return operation.IsWrite ? writes.Run(operation) : reads.Run(operation);
     }
 
-    private void Run(ClientOperation operation)
+    private void CountQueued(ClientOperation operation)
     {
-        if (_state.IsFenced(operation))
-        {
-            Refuse(operation, ResultCode.Blocklisted); // since it began to wait for an object
-            return;
-        }
-
-        if (!_state.CanWrite && WaitsForMinSize(operation))
-        {
-            _host.Reached(RarePath.WaitedForMinSize);
-            _forActive.Enqueue(operation);
-            return;
-        }
-
-        if (operation.IsWrite && _scrubber.Current is not null)
-        {
-            _scrubber.Preempt(operation.Object);
-        }
-
-        bool ready = operation.IsWrite ? IsWritable(operation) : !_state.Missing.ContainsKey(operation.Object);
-
-        // Without a lease, earlier operations on the object may wait for that, and this one must get behind them.
-        if (ready && _lease.IsHeld && _fetches.TryBegin(operation, _fetched))
-        {
-            LineUp(operation, operation.Object);
-            return;
-        }
-
-        ObjectId wanted = operation.Object;
-        if (ready && !operation.IsWrite)
-        {
-            operation.Target = wanted = _snapshots.Resolve(operation);
-            ready = !_state.Missing.ContainsKey(wanted);
-        }
-
-        if (!ready && !_salvage.TryAdmit(operation) && !_salvage.LeadsPastDamage(operation))
-        {
-            WaitFor(operation, wanted);
-            return;
-        }
-
-        // Also a write's refusal tells what the object looks like, so it takes a lease as a read does.
-        if (!_lease.IsHeld)
-        {
-            _host.Reached(RarePath.LeaseMissing);
-            _forLease.Add(operation);
-            _lease.Renew();
-            return;
-        }
-
-        if (operation.IsWrite && _gate.IsGathered(operation.Object))
-        {
-            LineUp(operation, operation.Object);
-            return;
-        }
-
-        _carryOut(operation);
+        operation.Queued = host.Now - operation.Arrived;
+        host.Counters.QueueLatency.Add(operation.Queued);
     }
 
-    // A write that is in the log already only gets its answer, and need not wait for a member's room.
-    private bool IsWritable(ClientOperation write) =>
-        _gate.IsOpen(write.Object)
-        || (write.IsRemoval && _gate.MayRemoveMissed(write.Object))
-        || (
-            _recovery.ExceedsReserve(write.Object)
-            && HasEnoughHolders(write.Object)
-            && _state.Log.TryFindOperation(write.Id, out _)
-        );
-
-    private bool HasEnoughHolders(ObjectId id) =>
-        !_state.Missing.ContainsKey(id)
-        && _state.Acting.Where(osd => osd == _state.Self || !_state.Peers[osd].Missing.ContainsKey(id)).ToArray()
-            is var holders
-        && holders.Length >= _state.Pool.MinSize
-        && _state.Map.AreEnough(_state.Pool, holders);
-
-    // Such a write would wait until somebody deletes data, and would keep its own object from being deleted.
-    // One without data, such as a discard, waits for a while first: other deletions may be about to free the room.
-    private bool CannotFit(ClientOperation operation, ObjectId wanted) =>
-        operation.IsWrite
-        && (operation.Data.Length > 0 || _host.Now - operation.Arrived > s_longestSpaceWait)
-        && _recovery.ExceedsReserve(wanted)
-        && _lease.IsHeld
-        && !_state.Log.TryFindOperation(operation.Id, out _);
-
-    // A PG with k shards reads. Only the reads that a client has sent behind its own write wait with that write.
-    // Volumes never rely on that order, and one client serves all guests of a gateway: the renewal of a lock would keep
-    // them all from the header, and one guest's write would keep them from its snapshots.
-    private bool WaitsForMinSize(ClientOperation operation) =>
-        operation.IsWrite
-        || (
-            !VolumeObjects.Contains(operation.Object.Name)
-            && _forActive.Any(earlier =>
-                earlier.Id.Client == operation.Id.Client
-                && earlier.Id.Sequence < operation.Id.Sequence
-                && earlier.Object == operation.Object
-            )
-        );
-
-    public void WaitForRows(ClientOperation operation)
+    private void Follow(ClientOperation operation, Verdict verdict, bool isResumed)
     {
-        int later = CountFor(operation.Object);
-        LineUp(operation, operation.Object);
-        for (Queue<ClientOperation> queue = _forObject[operation.Object]; later > 0; later--)
+        switch (verdict)
         {
-            queue.Enqueue(queue.Dequeue());
+            case Verdict.Wait wait:
+                Park(operation, wait, isResumed);
+                break;
+            case Verdict.Refuse refusal:
+                Refuse(operation, refusal.Result);
+                break;
+            case Verdict.Answer answer:
+                replication.Answer(operation, answer.Result, PgVersion.Zero, 0, default, default);
+                break;
+            case Verdict.Drop:
+                host.Drop(operation);
+                break;
+            case Verdict.Reroute:
+                host.Reached(RarePath.OperationRerouted); // it was under way when the PG was split
+                host.Reroute(operation);
+                break;
+            default:
+                Invariant.Holds(verdict is Verdict.Finish);
+                break;
         }
     }
 
-    public void WaitFor(ClientOperation operation, ObjectId wanted)
+    // Whatever ends a wait is started after the operation has lined up, because it may end at once.
+    private void Park(ClientOperation operation, Verdict.Wait wait, bool isResumed)
     {
-        if (CannotFit(operation, wanted))
+        ObjectId id = operation.Object;
+        switch (wait.Reason)
+        {
+            case WaitReason.Group:
+                bool lacksMembers = state.CanServe || (state.Phase == GroupPhase.Active && !state.HasEnough);
+                host.Reached(lacksMembers ? RarePath.WaitedForMinSize : RarePath.WaitedForActive);
+                _forActive.Enqueue(operation);
+                break;
+            case WaitReason.Turn:
+                LineUp(operation, id);
+                ReadAhead(operation, isResumed);
+                break;
+            case WaitReason.Fetch or WaitReason.Rows:
+                LineUp(operation, id);
+                break;
+            case WaitReason.Recovery:
+                AwaitRecovery(operation, wait.Wanted!);
+                break;
+            case WaitReason.Lease:
+                host.Reached(RarePath.LeaseMissing);
+                _forLease.Add(operation);
+                lease.Renew();
+                break;
+            case WaitReason.Space:
+                LineUp(operation, id);
+                _forSpace.Add(id);
+                break;
+            case WaitReason.OldBlocks:
+                LineUpFirst(operation);
+                shardWrites!.Gather(id);
+                break;
+            case WaitReason.Mover or WaitReason.Gathering:
+                LineUpFirst(operation);
+                break;
+            default:
+                LineUpFirst(operation);
+                tiers.CallMover(id, wait, report => RetryObject(id, report));
+                break;
+        }
+    }
+
+    // The reads of those in a line overlap. A resumed one has asked for its metadata when it arrived.
+    private void ReadAhead(ClientOperation operation, bool isResumed)
+    {
+        if (!isResumed)
+        {
+            fetches.ReadAhead(operation);
+        }
+        else if (operation.IsWrite)
+        {
+            shardWrites?.ReadAhead(operation);
+        }
+    }
+
+    private void AwaitRecovery(ClientOperation operation, ObjectId wanted)
+    {
+        if (admission.WouldWaitInVain(operation, wanted))
         {
             Refuse(operation, ResultCode.NoSpace);
             return;
@@ -276,8 +217,8 @@ internal sealed class OperationQueue : IOperationWaits
         }
 
         LineUp(operation, wanted);
-        _host.Reached(RarePath.WaitedForObject);
-        _recovery.CopyFirst(wanted);
+        host.Reached(RarePath.WaitedForObject);
+        recovery.CopyFirst(wanted);
     }
 
     private void LineUp(ClientOperation operation, ObjectId wanted)
@@ -290,23 +231,18 @@ internal sealed class OperationQueue : IOperationWaits
         queue.Enqueue(operation);
     }
 
-    // The store has no room although there should be some: what was written over comes back with its next checkpoint.
-    // What shards keep to undo a write comes back as well, and no store counts that as returning.
-    public bool TryWaitForSpace(ClientOperation operation)
+    private void LineUpFirst(ClientOperation operation)
     {
-        bool comesBack = _host.Store.Usage.ReturningBytes > 0 || _state.Layout is not null;
-        if (!comesBack || _host.Now - operation.Arrived > s_longestSpaceWait)
-        {
-            return false;
-        }
-
+        int later = CountFor(operation.Object);
         LineUp(operation, operation.Object);
-        _forSpace.Add(operation.Object);
-        return true;
+        for (Queue<ClientOperation> queue = _forObject[operation.Object]; later > 0; later--)
+        {
+            queue.Enqueue(queue.Dequeue());
+        }
     }
 
-    public void Refuse(ClientOperation operation, ResultCode result) =>
-        _host.Complete(operation, result, PgVersion.Zero, 0, default);
+    private void Refuse(ClientOperation operation, ResultCode result) =>
+        host.Complete(operation, result, PgVersion.Zero, 0, default);
 
     /// <summary>Ends what waits for an object that cannot be read.</summary>
     public void Fail(ObjectId id)
@@ -316,14 +252,16 @@ internal sealed class OperationQueue : IOperationWaits
             while (queue.TryDequeue(out ClientOperation? operation))
             {
                 // An error tells the client that nothing was done, which is untrue of a write that is in the log.
-                bool isLogged = operation.IsWrite && _state.Log.TryFindOperation(operation.Id, out _);
+                bool isLogged = operation.IsWrite && state.Log.TryFindOperation(operation.Id, out _);
                 Refuse(operation, isLogged ? ResultCode.InDoubt : ResultCode.IoError);
             }
         }
     }
 
     /// <summary>An object may have become ready: its waiting operations go on in their order.</summary>
-    public void RetryObject(ObjectId id)
+    /// <param name="id">The object.</param>
+    /// <param name="report">Of the mover for which they have waited.</param>
+    public void RetryObject(ObjectId id, MoverReport report = MoverReport.None)
     {
         if (!_forObject.Remove(id, out Queue<ClientOperation>? queue))
         {
@@ -332,22 +270,9 @@ internal sealed class OperationQueue : IOperationWaits
 
         while (queue.TryDequeue(out ClientOperation? operation))
         {
-            if (!_state.CanServe)
+            if ((admission.Judge(operation, this, report) ?? CarryOut(operation)) is { } verdict)
             {
-                // Clients are paused; nobody would look at the object's queue again.
-                _forActive.Enqueue(operation);
-            }
-            else if (_forObject.TryGetValue(id, out Queue<ClientOperation>? again) && !MayPass(operation, again))
-            {
-                again.Enqueue(operation);
-                if (operation.IsWrite)
-                {
-                    _shardWrites?.ReadAhead(operation);
-                }
-            }
-            else
-            {
-                Run(operation);
+                Follow(operation, verdict, isResumed: true);
             }
         }
     }
@@ -413,14 +338,13 @@ internal sealed class OperationQueue : IOperationWaits
         for (int i = _forActive.Count; i > 0; i--)
         {
             ClientOperation operation = _forActive.Dequeue();
-            if (_state.Holds(operation.Object.Hash))
+            if (state.Holds(operation.Object.Hash))
             {
                 _forActive.Enqueue(operation);
             }
             else
             {
-                _host.Reached(RarePath.OperationRerouted);
-                _host.Reroute(operation);
+                Follow(operation, Verdict.Rerouted, isResumed: true);
             }
         }
     }
@@ -445,11 +369,11 @@ internal sealed class OperationQueue : IOperationWaits
 
         _forObject.Clear();
         _forSpace.Clear();
-        if (!_state.IsPrimary || all)
+        if (!state.IsPrimary || all)
         {
             while (_forActive.TryDequeue(out ClientOperation? operation))
             {
-                _host.Drop(operation);
+                host.Drop(operation);
             }
         }
     }
@@ -469,7 +393,7 @@ internal sealed class OperationQueue : IOperationWaits
             {
                 ClientOperation gone = _forLease[i];
                 _forLease.RemoveAt(i);
-                _host.Drop(gone);
+                host.Drop(gone);
             }
         }
     }
@@ -481,7 +405,7 @@ internal sealed class OperationQueue : IOperationWaits
             ClientOperation operation = queue.Dequeue();
             if (ReferenceEquals(operation.Connection, connection))
             {
-                _host.Drop(operation);
+                host.Drop(operation);
             }
             else
             {
@@ -498,10 +422,10 @@ internal sealed class OperationQueue : IOperationWaits
     {
         if (_forActive.Contains(operation))
         {
-            return _state.Phase != GroupPhase.Active ? $"waits for the group, which is {stateWords}"
-                : _state.LackingSite is { } site ? $"waits for a copy at site {site}"
-                : _state.Acting.Length < _state.Pool.MinSize
-                    ? $"waits for {_state.Pool.PartsName}: {_state.Acting.Length} of the {_state.Pool.MinSize} that "
+            return state.Phase != GroupPhase.Active ? $"waits for the group, which is {stateWords}"
+                : state.LackingSite is { } site ? $"waits for a copy at site {site}"
+                : state.Acting.Length < state.Pool.MinSize
+                    ? $"waits for {state.Pool.PartsName}: {state.Acting.Length} of the {state.Pool.MinSize} that "
                         + "min_size wants"
                 : "waits: clients are paused (flag pause)";
         }
@@ -517,9 +441,9 @@ internal sealed class OperationQueue : IOperationWaits
             {
                 return _forSpace.Contains(id)
                         ? "waits for room that its nearly full disk gets back with its next checkpoint"
-                    : WaitsForMover?.Invoke(id) == true ? $"waits for {id} to move to another tier"
-                    : _gate.IsGathered(id) ? $"waits for other OSDs to read their shards of {id}"
-                    : queue.Peek().FetchRounds > 0 && _gate.IsOpen(id)
+                    : tiers.Blocks(id) ? $"waits for {id} to move to another tier"
+                    : gate.IsGathered(id) ? $"waits for other OSDs to read their shards of {id}"
+                    : queue.Peek().FetchRounds > 0 && gate.IsOpen(id)
                         ? $"waits for the disk to read the metadata of {id}"
                     : $"waits for the recovery of {id}";
             }

@@ -12,6 +12,9 @@ namespace Storage.Osd;
 /// <param name="state">The group's.</param>
 internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
 {
+    /// <summary>How long a write waits for room that may come back by itself.</summary>
+    public static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(30);
+
     /// <summary>The last write that did not fit needs no new space, and the reserve may soon be back: shards keep there
     /// what they overwrite, until all of them have the write.</summary>
     public bool MayFitSoon { get; private set; }
@@ -61,6 +64,15 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
         MayFitSoon = state.Layout is not null && growth == 0;
         return (growth == 0 || (room.Growth > 0 && growth <= room.Reserve)) && (bytes == 0 || room.Reserve > 0);
     }
+
+    /// <summary>For a write that has found no room although there should be some: what was written over comes back with
+    /// the store's next checkpoint. What shards keep to undo a write comes back as well, and no store counts that as
+    /// returning.</summary>
+    /// <returns>Null if waiting would not help, or has taken too long.</returns>
+    public Verdict? AwaitReturn(ClientOperation operation) =>
+        (host.Store.Usage.ReturningBytes > 0 || state.Layout is not null) && host.Now - operation.Arrived <= LongestWait
+            ? Verdict.WaitFor(WaitReason.Space)
+            : null;
 
     private DiskRoom LeastRoom()
     {

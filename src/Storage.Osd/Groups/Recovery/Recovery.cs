@@ -60,9 +60,6 @@ internal sealed class Recovery
         }
     }
 
-    /// <inheritdoc cref="RefusedCopies.ExceedsReserve"/>
-    public bool ExceedsReserve(ObjectId id) => _operations.Refused.ExceedsReserve(id);
-
     /// <summary>Whether an object is being fetched, sent or mended.</summary>
     public bool IsCopying(ObjectId id) => _operations.Operations.ContainsKey(id);
 

@@ -13,9 +13,7 @@ namespace Storage.Osd;
 /// <param name="store">For objects' versions.</param>
 /// <param name="snapshots">Has the objects' clones and records.</param>
 /// <param name="writable">Tells which objects may change.</param>
-/// <param name="tiers">Looks for an object in the other tiers.</param>
 /// <param name="writer">Replicates the marks.</param>
-/// <param name="waits">Where operations wait.</param>
 /// <param name="activation">Tells the members the stage.</param>
 internal sealed class LostLogGate(
     IPlacementGroupHost host,
@@ -23,35 +21,38 @@ internal sealed class LostLogGate(
     GroupStore store,
     SnapshotClones snapshots,
     WriteGate writable,
-    TierGate tiers,
     IEntryWriter writer,
-    IOperationWaits waits,
     Activation activation
 )
 {
+    private static readonly Verdict s_error = new Verdict.Refuse(ResultCode.IoError);
+
     private readonly LossMarks _marks = new(host, state);
 
     private LostLog Loss => state.History.LostLog;
 
-    /// <summary>Whether the primary is to carry an operation out now. If not, it is answered or waits.</summary>
-    public bool Admits(ClientOperation operation)
+    /// <summary>Whether the primary is to carry an operation out now.</summary>
+    /// <param name="operation">The operation.</param>
+    /// <param name="report">Of the mover for which it has just waited.</param>
+    /// <returns>Null if so.</returns>
+    public Verdict? Judge(ClientOperation operation, MoverReport report)
     {
         ObjectId id = operation.Object;
         if (!Loss.IsOpen || !_marks.AreKeptFor(id) || IsKnown(operation))
         {
-            return true;
+            return null;
         }
 
         bool isOfVolume = VolumeObjects.Contains(id.Name);
         if (Loss.Stage == LostLogStage.Undecided && isOfVolume)
         {
-            return Fail(operation);
+            return s_error;
         }
 
         PgVersion version = state.Missing.GetValueOrDefault(id, store.VersionOf(id));
         if (version == PgVersion.Zero)
         {
-            return AdmitsAbsent(operation, isOfVolume);
+            return JudgeAbsent(operation, isOfVolume, report);
         }
 
         // A bucket's chunks never change. An older object map would hide objects in other PGs.
@@ -60,7 +61,7 @@ internal sealed class LostLogGate(
             && version.Epoch < Loss.Before
             && (Loss.DoubtsOlderData || !VolumeObjects.TryParseData(id.Name, out _))
             && snapshots.RecordOf(id).Generation != 0;
-        return !isDoubted || ((operation.IsWrite || operation.IsMover) && TryMark(id)) || Fail(operation);
+        return !isDoubted || ((operation.IsWrite || operation.IsMover) && TryMark(id)) ? null : s_error;
     }
 
     /// <summary>Takes the operator's choice for the data of an older copy.</summary>
@@ -91,30 +92,32 @@ internal sealed class LostLogGate(
             ? state.Log.TryFindOperation(operation.Id, out _)
             : operation.Target.Snapshot is not (ObjectId.NoSnapshot or 0);
 
-    private bool AdmitsAbsent(ClientOperation operation, bool isOfVolume)
+    private Verdict? JudgeAbsent(ClientOperation operation, bool isOfVolume, MoverReport report)
     {
         if (!state.IsDirectory)
         {
             // The client is sent back to the directory, which settles the object. Without a mark that would remove the
             // stub. The mark gives way if another tier has the object.
             bool isSettling = operation is { IsMover: true, FirstCode: OperationCode.OutlineObject };
-            return !isSettling || TryMark(operation.Object) || Fail(operation);
+            return !isSettling || TryMark(operation.Object) ? null : s_error;
         }
 
         if (operation.IsMover)
         {
-            return true;
+            return null;
         }
 
-        if (state.Pool.Tiering is { HasSeveral: true } && !tiers.ConfirmsMissing(operation))
+        if (state.Pool.Tiering is { HasSeveral: true } && report != MoverReport.Settled)
         {
-            return false; // only a stub may be lost
+            return Verdict.WaitFor(WaitReason.Settling); // only a stub may be lost
         }
 
         // S3 takes a missing chunk for an error, and writes only new ones. Zeroes come from the inventory.
-        return (!isOfVolume && operation.FirstCode != OperationCode.Zero)
+        return
+            (!isOfVolume && operation.FirstCode != OperationCode.Zero)
             || (operation.IsWrite && TryMark(operation.Object))
-            || Fail(operation);
+            ? null
+            : s_error;
     }
 
     private bool TryMark(ObjectId id)
@@ -155,11 +158,5 @@ internal sealed class LostLogGate(
         }
 
         return state.CanWrite;
-    }
-
-    private bool Fail(ClientOperation operation)
-    {
-        waits.Refuse(operation, ResultCode.IoError);
-        return false;
     }
 }

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.ObjectStore;
 using Storage.Osd.Protocol;
@@ -14,7 +15,6 @@ namespace Storage.Osd;
 /// <param name="snapshots">Tells which clones an object has.</param>
 /// <param name="writable">Tells which objects may change.</param>
 /// <param name="replication">Carries writes out on all members.</param>
-/// <param name="waits">Where operations wait.</param>
 /// <param name="gate">Holds clients' writes.</param>
 internal sealed class MoverSteps(
     IPlacementGroupHost host,
@@ -23,7 +23,6 @@ internal sealed class MoverSteps(
     SnapshotClones snapshots,
     WriteGate writable,
     Replication replication,
-    IOperationWaits waits,
     TierGate gate
 )
 {
@@ -31,8 +30,12 @@ internal sealed class MoverSteps(
     private readonly WriteRoom _room = new(host, state);
 
     /// <summary>Carries an operation out if it is such a step, and was not done before.</summary>
-    public bool TryRun(ClientOperation operation)
+    /// <param name="operation">A mover's.</param>
+    /// <param name="verdict">Null if it is under way or answered.</param>
+    public bool TryRun(ClientOperation operation, out Verdict? verdict)
     {
+        verdict = null;
+        Invariant.Holds(!state.Missing.ContainsKey(operation.Object), "a mover's step on an object that is missing");
         var reader = new WireReader(operation.Steps);
         OperationStep step = OperationStep.Decode(ref reader);
         if (
@@ -51,10 +54,10 @@ internal sealed class MoverSteps(
                 Outline(operation, in step);
                 return true;
             case OperationCode.SwapTierRecord when RecordSwap.Decode(step.Value) is { KeepsRules: true } swap:
-                Swap(operation, swap);
+                verdict = Swap(operation, swap);
                 return true;
             case OperationCode.KeepClone when step.Value.Length % sizeof(ulong) == 0:
-                KeepClone(operation, (ulong)step.Offset, step.Value);
+                verdict = KeepClone(operation, (ulong)step.Offset, step.Value);
                 return true;
             default:
                 return false;
@@ -85,21 +88,21 @@ internal sealed class MoverSteps(
         replication.Answer(operation, ResultCode.Ok, version, 1, reply.WrittenSpan, default);
     }
 
-    private void Swap(ClientOperation operation, RecordSwap swap)
+    private Verdict? Swap(ClientOperation operation, RecordSwap swap)
     {
         ObjectId id = operation.Object;
         SnapSet set = SetOf(id, out long size);
         if (Judge(operation, set, swap) is not ResultCode.Ok and ResultCode refusal)
         {
             replication.Answer(operation, refusal, store.VersionOf(id), 0, default, default);
-            return;
+            return null;
         }
 
         bool drops = swap.Next.Generation != set.Record.Generation;
         SnapClone[] dropped = drops ? set.Clones : [];
-        if (WaitsForClones(operation, dropped))
+        if (AwaitClones(id, dropped) is { } wait)
         {
-            return;
+            return wait;
         }
 
         InFlightWrite write = replication.Rent();
@@ -119,11 +122,18 @@ internal sealed class MoverSteps(
         );
         long objects = dropped.Length + (drops && !set.IsTombstone ? 1 : 0);
         long bytes = drops ? size + dropped.Sum(clone => clone.Size) : 0;
-        if (Commit(operation, write, swap.Next == default ? null : next, -objects, -bytes))
+        Invariant.Holds(
+            swap.Next != default || snapshots.IsEmpty(id) || drops,
+            "a tier forgets its record of an object whose clones it keeps"
+        );
+        Verdict? verdict = Commit(operation, write, swap.Next == default ? null : next, -objects, -bytes);
+        if (verdict is null)
         {
             host.Tiers.Policy.OnRecordChanged(state, id, swap);
             gate.Release(id);
         }
+
+        return verdict;
     }
 
     private ResultCode Judge(ClientOperation operation, SnapSet set, RecordSwap swap)
@@ -156,23 +166,17 @@ internal sealed class MoverSteps(
             : _room.Takes(begin.Bytes, operation.IsBackgroundMove)
                 && host.Tiers.Policy.Admits(state, operation.Object, begin);
 
-    private bool WaitsForClones(ClientOperation operation, SnapClone[] clones)
-    {
-        foreach (ObjectId clone in clones.Select(clone => operation.Object.WithSnapshot(clone.Id)))
-        {
-            if (!writable.IsOpen(clone) || writable.IsGathered(clone))
-            {
-                waits.WaitFor(operation, clone);
-                return true;
-            }
-        }
-
-        return false;
-    }
+    private Verdict? AwaitClones(ObjectId id, SnapClone[] clones) =>
+        clones
+            .Select(clone => id.WithSnapshot(clone.Id))
+            .FirstOrDefault(clone => !writable.IsOpen(clone) || writable.IsGathered(clone))
+            is { } busy
+            ? Verdict.WaitForRecovery(busy)
+            : null;
 
     // An arriving copy is given its past in the order in which it was made, so that it shares blocks as its source
     // does.
-    private void KeepClone(ClientOperation operation, ulong sequence, ReadOnlySpan<byte> packed)
+    private Verdict? KeepClone(ClientOperation operation, ulong sequence, ReadOnlySpan<byte> packed)
     {
         ObjectId id = operation.Object;
         SnapSet set = SetOf(id, out long size);
@@ -192,14 +196,13 @@ internal sealed class MoverSteps(
 
         if (!isValid)
         {
-            waits.Refuse(operation, ResultCode.Invalid);
-            return;
+            return new Verdict.Refuse(ResultCode.Invalid);
         }
 
         SnapClone? clone = shown.Count == 0 || set.IsTombstone ? null : new SnapClone(sequence, size, [.. shown]);
-        if (clone is not null && WaitsForClones(operation, [clone]))
+        if (clone is not null && AwaitClones(id, [clone]) is { } wait)
         {
-            return;
+            return wait;
         }
 
         InFlightWrite write = replication.Rent();
@@ -209,10 +212,16 @@ internal sealed class MoverSteps(
             write.Effects = [new CloneEffect(sequence, LogEntryKind.Modify, PgVersion.Zero)];
         }
 
-        Commit(operation, write, set.Advance(sequence, clone), write.Effects.Length, clone?.Size ?? 0);
+        return Commit(operation, write, set.Advance(sequence, clone), write.Effects.Length, clone?.Size ?? 0);
     }
 
-    private bool Commit(ClientOperation operation, InFlightWrite write, SnapSet? set, long objects, long bytes)
+    private Verdict.Refuse? Commit(
+        ClientOperation operation,
+        InFlightWrite write,
+        SnapSet? set,
+        long objects,
+        long bytes
+    )
     {
         ObjectId id = operation.Object;
         if (set is not null)
@@ -227,11 +236,10 @@ internal sealed class MoverSteps(
         write.Entry = new PgLogEntry(state.NextVersion, store.VersionOf(id), id, kind, operation.Id, [], write.Effects);
         if (replication.TryCommit(write, objects, bytes, null))
         {
-            return true;
+            return null;
         }
 
         replication.Recycle(write);
-        waits.Refuse(operation, ResultCode.NoSpace);
-        return false;
+        return new Verdict.Refuse(ResultCode.NoSpace);
     }
 }

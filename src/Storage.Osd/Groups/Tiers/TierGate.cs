@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Osd;
@@ -11,86 +12,97 @@ namespace Storage.Osd;
 /// <param name="host">For the policy and the mover.</param>
 /// <param name="state">The group's.</param>
 /// <param name="snapshots">Has the objects' records.</param>
-/// <param name="replication">Holds an answer back until the record that it shows is durable.</param>
-/// <param name="waits">Where operations wait.</param>
+/// <param name="onReleased">Told of an object whose writes are held no longer.</param>
 internal sealed class TierGate(
     IPlacementGroupHost host,
     GroupState state,
     SnapshotClones snapshots,
-    Replication replication,
-    OperationQueue waits
+    Action<ObjectId> onReleased
 )
 {
     private static readonly TimeSpan s_longestHold = TimeSpan.FromSeconds(10);
+    private static readonly Verdict.Answer s_moved = new(ResultCode.Moved);
+    private static readonly Verdict.Answer s_notSupported = new(ResultCode.NotSupported);
 
     private readonly HashSet<ObjectId> _withMover = [];
     private readonly Dictionary<ObjectId, TimeSpan> _heldUntil = [];
-
-    // While the operations on an object go on for which another tier has just had no room.
-    private ObjectId? _refusedRoom;
-
-    // While those go on whose object has just been settled.
-    private ObjectId? _settled;
 
     private PoolTiering Tiering => state.Pool.Tiering!;
 
     /// <summary>Whether clients wait for a mover at this object.</summary>
     public bool Blocks(ObjectId id) => _withMover.Contains(id) || _heldUntil.ContainsKey(id);
 
-    /// <summary>Whether the primary is to carry an operation out now. If not, it is answered or waits.</summary>
-    public bool Admits(ClientOperation operation)
+    /// <summary>Whether the primary is to carry an operation out now.</summary>
+    /// <param name="operation">The operation.</param>
+    /// <param name="report">Of the mover for which it has just waited.</param>
+    /// <returns>Null if so.</returns>
+    public Verdict? Judge(ClientOperation operation, MoverReport report)
     {
         // A write that was done here is answered from here, wherever its object has gone since.
         ObjectId id = operation.Object;
         if (id.Name.Length == 0 || (operation.IsWrite && state.Log.TryFindOperation(operation.Id, out _)))
         {
-            return true;
+            return null;
         }
 
         if (operation.MapEpoch < Tiering.Changed && operation.KnowsTiers)
         {
-            host.Drop(operation);
-            return false;
+            return Verdict.Dropped;
         }
 
         TierRecord record = snapshots.RecordOf(id);
         if (operation.IsMover)
         {
-            return AdmitsMover(operation, record);
+            return JudgeMover(operation, record);
         }
 
         if (_withMover.Contains(id) || (operation.IsWrite && _heldUntil.ContainsKey(id)))
         {
-            waits.WaitForRows(operation);
-            return false;
+            return Verdict.WaitFor(WaitReason.Mover);
         }
 
         if (IsHere(state, operation, record))
         {
             operation.Place = new ObjectPlace(state.Pool.Id, record.Generation);
-            return true;
+            return null;
         }
 
         if (operation.Generation == 0 && state.IsDirectory)
         {
-            return AdmitsAtDirectory(operation, record);
+            return JudgeAtDirectory(operation, record, report);
         }
 
         bool asksIfMissing = operation.Generation == ObjectPlace.Missing && !operation.MayCreate;
-        return (asksIfMissing && record.Forward == default && snapshots.IsEmpty(id))
-            || Redirect(operation, record.Forward);
+        return asksIfMissing && record.Forward == default && snapshots.IsEmpty(id)
+            ? null
+            : Redirect(operation, record.Forward);
     }
 
-    /// <summary>For a directory that may have lost stubs: whether all tiers have just been asked for an object that is
-    /// missing here. If not, the operation waits for that.</summary>
-    public bool ConfirmsMissing(ClientOperation operation)
+    /// <summary>Has the mover do what an operation waits for. Clients stay away from the object meanwhile.</summary>
+    /// <param name="id">The object.</param>
+    /// <param name="wait">For a move or for settling.</param>
+    /// <param name="resume">Called later, and within seconds.</param>
+    public void CallMover(ObjectId id, Verdict.Wait wait, Action<MoverReport> resume)
     {
-        if (_settled != operation.Object)
+        Invariant.Holds(wait.Reason is WaitReason.Move or WaitReason.Settling);
+        _withMover.Add(id);
+        if (wait.Reason == WaitReason.Move)
         {
-            WaitForSettling(operation);
+            Invariant.Holds(wait.Tier != state.Pool.Id, "an object moves to the tier in which it is");
+            host.Tiers.MoveNow(state.Pool, id, wait.Tier, wait.NewBytes, wasRefused =>
+                End(wasRefused ? MoverReport.NoRoom : MoverReport.None)
+            );
+        }
+        else
+        {
+            host.Tiers.SettleNow(state.Pool, id, isAtRest => End(isAtRest ? MoverReport.Settled : MoverReport.None));
         }
 
-        return _settled == operation.Object;
+        void End(MoverReport report)
+        {
+            _withMover.Remove(id);
+            resume(report);
+        }
     }
 
     /// <summary>Whether a member that is not the primary may answer a read.</summary>
@@ -108,40 +120,34 @@ internal sealed class TierGate(
     public static bool MayChange(ClientOperation write, TierRecord record) =>
         record.IsArriving ? write.Generation == record.Generation : !write.IsMover && record.Forward == default;
 
-    /// <summary>Makes a write that creates its object wait while the object gets a place in another tier, if it
-    /// belongs there.</summary>
-    public bool TryPlaceElsewhere(ClientOperation operation)
+    /// <summary>For a write that creates its object.</summary>
+    /// <returns>Null if the object belongs here; else the write waits while it gets a place in another tier.</returns>
+    public Verdict? PlaceNew(ClientOperation operation)
     {
         // At its quota the pool would refuse the write there too, and keep the records.
         bool mayChoose = operation.MayWaitForMover && !state.Pool.IsFull;
         long tier = mayChoose ? host.Tiers.Policy.PlaceNew(state, operation) : state.Pool.Id;
-        if (tier == state.Pool.Id)
-        {
-            return false;
-        }
-
-        WaitForMove(operation, tier);
-        return true;
+        return tier == state.Pool.Id ? null : WaitForMove(operation, tier);
     }
 
-    /// <summary>Makes a write for which there is no room wait while its object moves to another tier: the next slower
-    /// one, or else the next faster one.</summary>
-    public bool TrySpill(ClientOperation operation)
+    /// <summary>A write for which there is no room waits while its object moves to another tier: the next slower one,
+    /// or else the next faster one.</summary>
+    /// <returns>Null if that cannot help.</returns>
+    public Verdict? Spill(ClientOperation operation)
     {
         if (!operation.MayWaitForMover || state.Pool.IsFull)
         {
-            return false;
+            return null;
         }
 
         long tier = TierChoice.Others(state.Pool).FirstOrDefault();
         if (tier == 0)
         {
-            return false;
+            return null;
         }
 
         host.Reached(RarePath.TierSpilled);
-        WaitForMove(operation, tier);
-        return true;
+        return WaitForMove(operation, tier);
     }
 
     /// <summary>Makes clients' writes to an object wait until its record changes, or the time is over.</summary>
@@ -157,7 +163,7 @@ internal sealed class TierGate(
     {
         if (_heldUntil.Remove(id))
         {
-            waits.RetryObject(id);
+            onReleased(id);
         }
     }
 
@@ -183,17 +189,17 @@ internal sealed class TierGate(
                 : operation.Generation == record.Generation
         );
 
-    private bool AdmitsMover(ClientOperation operation, TierRecord record)
+    private Verdict.Answer? JudgeMover(ClientOperation operation, TierRecord record)
     {
         // Steps on the record name no generation, and have guards of their own.
         bool fits =
             operation.Generation == 0
                 ? operation.FirstCode is OperationCode.OutlineObject or OperationCode.SwapTierRecord
                 : operation.Generation == record.Generation && operation.IsWrite == record.IsArriving;
-        return fits || Redirect(operation, default);
+        return fits ? null : Redirect(operation, default);
     }
 
-    private bool AdmitsAtDirectory(ClientOperation operation, TierRecord record)
+    private Verdict? JudgeAtDirectory(ClientOperation operation, TierRecord record, MoverReport report)
     {
         bool isAstray = (operation.Flags & OperationFlags.Astray) != 0 && operation.MayWaitForMover;
         if (Tiering.IndexOf(record.Forward.Pool) >= 0 && Tiering.HasSeveral && !isAstray)
@@ -204,8 +210,7 @@ internal sealed class TierGate(
         // Movers find objects by their names, so one with another hash would keep its tier from ever being drained.
         if (operation.IsWrite && !Placement.HasHashOfName(operation.Object))
         {
-            waits.Refuse(operation, ResultCode.Invalid);
-            return false;
+            return new Verdict.Refuse(ResultCode.Invalid);
         }
 
         // A writer's placement settles by itself whatever is in its way in the successor.
@@ -216,13 +221,12 @@ internal sealed class TierGate(
             // the successor from saying that the object is missing.
             host.Reached(RarePath.ClientWaitedForSettling);
             operation.HasWaitedForMover = true;
-            WaitForSettling(operation);
-            return false;
+            return Verdict.WaitFor(WaitReason.Settling);
         }
 
         if (Tiering.IsOpen(state.Pool.Id))
         {
-            return true;
+            return null;
         }
 
         long successor = Tiering.Tiers.First(tier => tier.Pool != state.Pool.Id).Pool;
@@ -234,63 +238,26 @@ internal sealed class TierGate(
 
         if (operation.MayWaitForMover)
         {
-            WaitForMove(
-                operation,
-                successor,
-                (operation.Flags & OperationFlags.FullTry) == 0 ? operation.Data.Length : 0
-            );
-            return false;
+            int bytes = (operation.Flags & OperationFlags.FullTry) == 0 ? operation.Data.Length : 0;
+            return WaitForMove(operation, successor, bytes);
         }
 
-        if (_refusedRoom == operation.Object)
-        {
-            waits.Refuse(operation, ResultCode.NoSpace);
-            return false;
-        }
-
-        return Redirect(operation, default);
+        return report == MoverReport.NoRoom ? new Verdict.Refuse(ResultCode.NoSpace) : Redirect(operation, default);
     }
 
-    private void WaitForSettling(ClientOperation operation)
-    {
-        (ObjectId id, Action<bool> resume) = (operation.Object, Park(operation));
-        host.Tiers.SettleNow(state.Pool, id, isAtRest =>
-        {
-            _settled = isAtRest ? id : null;
-            resume(false);
-            _settled = null;
-        });
-    }
-
-    private void WaitForMove(ClientOperation operation, long tier, long bytes = 0)
+    private Verdict.Wait WaitForMove(ClientOperation operation, long tier, long bytes = 0)
     {
         operation.HasWaitedForMover = true;
         bool isNew = snapshots.RecordOf(operation.Object) == default;
-        host.Tiers.MoveNow(state.Pool, operation.Object, tier, isNew ? bytes : null, Park(operation));
+        return new Verdict.Wait(WaitReason.Move) { Tier = tier, NewBytes = isNew ? bytes : null };
     }
 
-    private Action<bool> Park(ClientOperation operation)
-    {
-        ObjectId id = operation.Object;
-        _withMover.Add(id);
-        waits.WaitForRows(operation);
-        return wasRefused =>
-        {
-            _withMover.Remove(id);
-            _refusedRoom = wasRefused ? id : null;
-            waits.RetryObject(id);
-            _refusedRoom = null;
-        };
-    }
-
-    private bool Redirect(ClientOperation operation, ObjectPlace place)
+    private Verdict.Answer Redirect(ClientOperation operation, ObjectPlace place)
     {
         host.Reached(RarePath.OperationRedirected);
 
         // A client that names a removed tier comes here again, and would never ask the directory.
         operation.Place = Tiering.IndexOf(place.Pool) >= 0 ? place : default;
-        ResultCode result = (operation.Flags & OperationFlags.Tiered) == 0 ? ResultCode.NotSupported : ResultCode.Moved;
-        replication.Answer(operation, result, PgVersion.Zero, 0, default, default);
-        return false;
+        return (operation.Flags & OperationFlags.Tiered) == 0 ? s_notSupported : s_moved;
     }
 }
