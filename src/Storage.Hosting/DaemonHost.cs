@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
+using Storage.Invariants;
 using Storage.Observability;
 using Storage.Reactor;
 using Storage.Services;
@@ -35,6 +36,7 @@ public static class DaemonHost
         logging.AddProvider(context.RecentLog);
         context.Recorder.Start(context.Folder, context.Warn);
         using Timer? trimmer = LogTrimmer.Start(context.Warn);
+        Invariant.Sink = context.Fail;
         TaskWatch.FailedOffLoop += e => context.Log.LogError(e, "{Daemon}: a background task has failed", name);
         AppDomain.CurrentDomain.UnhandledException += (_, e) =>
         {

@@ -1,3 +1,4 @@
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.S3;
 using Storage.Simulation.Clusters;
@@ -22,6 +23,7 @@ public sealed class SimulationRun
     private readonly Coverage _coverage = new();
     private readonly History _history = new();
     private readonly string? _watched;
+    private InvariantException? _brokenInvariant;
 
     /// <summary>Creates a run.</summary>
     /// <param name="seed">Decides everything.</param>
@@ -44,7 +46,9 @@ public sealed class SimulationRun
 
     /// <summary>Runs to the end.</summary>
     /// <returns>What was found; never throws for what the cluster did.</returns>
-    public SimulationResult Execute()
+    public SimulationResult Execute() => Invariant.Divert(failure => _brokenInvariant ??= failure, Run);
+
+    private SimulationResult Run()
     {
         Random random = RandomOf(_seed);
         var draws = new Random(random.Next());
@@ -99,6 +103,15 @@ public sealed class SimulationRun
             failure = $"{stage}: {e}";
         }
 #pragma warning restore CA1031
+
+        // It is the cause of whatever has followed, also if the code that met it has caught it.
+        if (
+            _brokenInvariant is not null
+            && failure?.Contains(_brokenInvariant.Message, StringComparison.Ordinal) != true
+        )
+        {
+            failure = $"{stage}: caught and not passed on: {_brokenInvariant}";
+        }
 
         SeededNames.Source = null;
         foreach (OsdNode osd in cluster.Osds)

@@ -53,11 +53,17 @@ public sealed class LoopCallsTests
         using var thread = new LoopThread("calls", failed.SetResult);
         Task<int> underWay = thread.InvokeAsync(() => new TaskCompletionSource<int>().Task);
 
-        Task bug = thread.InvokeAsync(() => Invariant.Fail("a planted one"));
+        Task bug = thread.InvokeAsync(() => Invariant.Divert(_ => { }, Fail));
 
         await Assert.ThrowsAsync<IOException>(() => bug);
         await Assert.ThrowsAsync<IOException>(() => underWay);
         await Assert.ThrowsAsync<IOException>(() => thread.InvokeAsync(() => { }));
         Assert.IsType<InvariantException>(await failed.Task);
+
+        static int Fail()
+        {
+            Invariant.Fail("a planted one");
+            return 0;
+        }
     }
 }

@@ -1,5 +1,5 @@
-using Storage.Invariants;
 using Storage.Reactor;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Osd.Tests;
@@ -15,8 +15,8 @@ public sealed class ShardBlocksTests
         ShardBlocks.Verify(input);
 
         input.Span[5000] ^= 4;
-        Assert.Throws<InvariantException>(() => ShardBlocks.Verify(input));
-        Assert.Throws<InvariantException>(() => ShardBlocks.Copy(input, copy));
+        Bugs.AssertBreaksInvariant(() => ShardBlocks.Verify(input));
+        Bugs.AssertBreaksInvariant(() => ShardBlocks.Copy(input, copy));
         input.Buffer!.Release();
         copy.Buffer!.Release();
     }

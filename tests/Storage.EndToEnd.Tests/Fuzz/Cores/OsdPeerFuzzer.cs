@@ -22,6 +22,11 @@ internal sealed class OsdPeerFuzzer(StripeLayout? layout = null) : IFuzzer
     public Task RunAsync(Session session)
     {
         var tampering = new Tampering(session, lies: session.Random.OneIn(2));
+        return tampering.Lies ? Invariant.Divert(_ => { }, () => Run(session, tampering)) : Run(session, tampering);
+    }
+
+    private Task Run(Session session, Tampering tampering)
+    {
         var cluster = new OsdCluster(
             4,
             pgCount: 2,
