@@ -63,6 +63,7 @@ public enum NfsStatus
     TooManyOperations = 10070,
     NotInSession = 10071,
     ClientIdBusy = 10074,
+    SequenceFalseRetry = 10076,
     CipherNotSupported = 10079, // ENCR_ALG_UNSUPP
     NotOnlyOperation = 10081,
     WrongType = 10083,

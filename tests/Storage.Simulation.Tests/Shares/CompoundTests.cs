@@ -210,6 +210,43 @@ public sealed class CompoundTests
             Assert.Equal([2, 0, (uint)NfsStatus.BadStateId], RestOf(reply.Skip(Code.TestStateId)));
         });
 
+    [Fact]
+    public void AnotherRequestUnderASlotsLastNumberDoesNotGetTheKeptReply() =>
+        _world.Run(async () =>
+        {
+            Nfs4Mount mount = _world.Mount("client");
+            await WriteAllAsync(mount, "a", Pattern(1));
+            await WriteAllAsync(mount, "b", Pattern(2));
+            byte[] session = [];
+            using Nfs4Reply first = await mount.Connection.RunAsync(request =>
+            {
+                const int SequenceBytes = 32;
+                session = request.Writer.ToArray()[^SequenceBytes..][..16];
+                request.Put(null);
+            });
+
+            Assert.Equal(NfsStatus.Ok, await RemoveAsync("a", sequence: 1));
+            Assert.Equal(NfsStatus.Ok, await RemoveAsync("a", sequence: 1));
+            Assert.Equal(NfsStatus.SequenceFalseRetry, await RemoveAsync("b", sequence: 1));
+            Assert.Equal(NfsStatus.Ok, await RemoveAsync("b", sequence: 2));
+
+            async Task<NfsStatus> RemoveAsync(string name, uint sequence)
+            {
+                const int UnusedSlot = 3;
+                using var request = new Nfs4Request(1, user: 0);
+                request
+                    .Add(Code.Sequence)
+                    .WriteFixed(session)
+                    .Write(sequence)
+                    .Write(UnusedSlot)
+                    .Write(UnusedSlot)
+                    .Write(true);
+                request.Put(null).Add(Code.Remove, name);
+                using var reply = new Nfs4Reply(Rent(await _world.CallAsync(request.Writer.ToArray(), Trusted)));
+                return reply.Status;
+            }
+        });
+
     // A program's number, and one credential of AUTH_SYS for root.
     private static void WriteCallback(XdrWriter to) =>
         to.Write(0x4000_0000).Write(1).Write(1).Write(1_700_000_000).Write(0).WriteHyper(0).Write(0);

@@ -74,6 +74,48 @@ public sealed class Nfs3Tests
         });
 
     [Fact]
+    public void AnotherWriteUnderTheSameNumberRunsThoughOnlyItsLastByteDiffers() =>
+        _world.Run(async () =>
+        {
+            Nfs4Mount mount = _world.Mount("client");
+            MountedFile file = await mount.OpenAsync(null, "f");
+            byte[] second = [.. Pattern(7999), (byte)~Pattern(8000)[^1]];
+
+            await WriteAsync(Pattern(8000));
+            _lastCall--;
+            await WriteAsync(second);
+
+            Assert.Equal(second, await ReadAllAsync(mount, file));
+
+            Task WriteAsync(byte[] data) =>
+                CallAsync(Nfs3Procedure.Write, to =>
+                    to.WriteOpaque(file.Handle).WriteHyper(0).Write(data.Length).Write(2).WriteOpaque(data)
+                );
+        });
+
+    [Fact]
+    public void AnotherUsersCallUnderTheSameNumberGetsItsOwnAnswer() =>
+        _world.Run(async () =>
+        {
+            await WriteAllAsync(_world.Mount("client"), "f", Pattern(1));
+            byte[] root = await RootAsync();
+
+            Assert.Equal(0u, await RemoveAsync(user: 0));
+            _lastCall--;
+            Assert.Equal((uint)NfsStatus.NoEntry, await RemoveAsync(user: 1000));
+
+            async Task<uint> RemoveAsync(uint user) =>
+                (
+                    await CallAsync(
+                        100_003,
+                        (uint)Nfs3Procedure.Remove,
+                        to => to.WriteOpaque(root).WriteOpaque("f"u8),
+                        user
+                    )
+                ).ReadUInt32();
+        });
+
+    [Fact]
     public void AWriteThatArrivesOnAnOldConnectionAfterItWasForgottenEndsThatConnection()
     {
         var world = new ShareWorld(memory: new StateMemory(mostBytes: 0, assuredBytes: 256 << 10));
@@ -168,10 +210,10 @@ public sealed class Nfs3Tests
     private Task<XdrReader> CallAsync(Nfs3Procedure procedure, Action<XdrWriter> arguments) =>
         CallAsync(100_003, (uint)procedure, arguments);
 
-    private async Task<XdrReader> CallAsync(uint program, uint procedure, Action<XdrWriter> arguments)
+    private async Task<XdrReader> CallAsync(uint program, uint procedure, Action<XdrWriter> arguments, uint user = 0)
     {
         using var call = new XdrWriter();
-        arguments(Nfs4Request.WriteHeader(call, ++_lastCall, program, version: 3, procedure, user: 0));
+        arguments(Nfs4Request.WriteHeader(call, ++_lastCall, program, version: 3, procedure, user));
         var reply = new XdrReader(Rent(await _world.CallAsync(call.ToArray(), Trusted)));
         Assert.Equal([0, 0, 0, 1, .. new byte[16]], reply.ReadFixed(24).Span[4..].ToArray());
         return reply;

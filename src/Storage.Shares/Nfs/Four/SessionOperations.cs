@@ -107,13 +107,20 @@ internal sealed class SessionOperations(Nfs4State state)
             await slot.Ended;
         }
 
+        // Only a reply that is kept could be taken for that of another request.
+        CallDigest digest = isCached ? CallDigest.Of(compound.Caller, from) : default;
         if (sequence == slot.Sequence && slot.Reply is not null)
         {
+            if (slot.Reply.Length > 0 && digest != slot.Digest)
+            {
+                return NfsStatus.SequenceFalseRetry;
+            }
+
             compound.Replay = slot.Reply;
         }
         else if (sequence == slot.Sequence + 1 && !slot.IsBusy)
         {
-            slot.Begin(session.Client);
+            slot.Begin(session.Client, digest);
             (compound.Slot, compound.IsCached) = (slot, isCached);
         }
         else

@@ -1,4 +1,3 @@
-using Storage.Coding;
 using Storage.Files;
 
 namespace Storage.Nfs;
@@ -10,7 +9,6 @@ internal sealed class RecentChanges(StateAccount account)
     private const int MostRemembered = 16_384;
     private const int FewestRemembered = 512;
     private const int BytesOfOne = 512;
-    private const int ComparedBytes = 1024;
 
     private readonly Dictionary<CallId, Task<byte[]>> _replies = [];
     private readonly Queue<CallId> _remembered = new();
@@ -29,13 +27,7 @@ internal sealed class RecentChanges(StateAccount account)
     public async ValueTask RunOnceAsync(RpcCall call, Func<RpcCall, ValueTask> change)
     {
         NfsConnection connection = call.Connection;
-        ReadOnlySpan<byte> arguments = call.Arguments.Bytes.Span[call.Arguments.Position..];
-        var id = new CallId(
-            connection.HostHash,
-            call.Id,
-            call.Procedure,
-            Crc32C.Compute(arguments[..Math.Min(arguments.Length, ComparedBytes)])
-        );
+        var id = new CallId(connection.HostHash, call.Id, call.Procedure, CallDigest.Of(call.Caller, call.Arguments));
         if (_replies.TryGetValue(id, out Task<byte[]>? first))
         {
             call.Reply.WriteFixed(await first);
@@ -67,5 +59,5 @@ internal sealed class RecentChanges(StateAccount account)
 
     private ref long ForgottenOf(CallId id) => ref _forgotten[id.Host % (ulong)_forgotten.Length];
 
-    private readonly record struct CallId(ulong Host, uint Id, uint Procedure, uint Arguments);
+    private readonly record struct CallId(ulong Host, uint Id, uint Procedure, CallDigest Content);
 }

@@ -64,14 +64,17 @@ internal sealed class SessionSlot
     /// </summary>
     public byte[]? Reply { get; private set; }
 
+    /// <summary>Of that request, if its reply is kept.</summary>
+    public CallDigest Digest { get; private set; }
+
     public bool IsBusy { get; private set; }
 
     /// <summary>Completes when the request under way has ended.</summary>
     public Task Ended => (_ended ??= new()).Task;
 
-    public void Begin(Nfs4Client client)
+    public void Begin(Nfs4Client client, CallDigest digest)
     {
-        IsBusy = true;
+        (IsBusy, Digest) = (true, digest);
         Sequence++;
         client.Requests++;
     }
