@@ -33,9 +33,12 @@ public sealed partial class ObjectClient
         ref (int Writes, int DirectReads) slot = ref _underWay[operation.Hash % Slots];
         if (operation.Operation!.IsWrite)
         {
-            slot.Writes += operation.IsCounted ? 0 : 1;
-            operation.FirstSentAt = operation.IsCounted ? operation.FirstSentAt : Loop.Now;
-            operation.IsCounted = true;
+            if (!operation.IsCounted)
+            {
+                slot.Writes++;
+                (operation.FirstSentAt, operation.FirstSentBy, operation.IsCounted) = (Loop.Now, _map!.Epoch, true);
+            }
+
             if (slot.DirectReads > 0)
             {
                 RecallReadsBefore(operation, primary);

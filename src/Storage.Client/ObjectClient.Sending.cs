@@ -366,10 +366,11 @@ public sealed partial class ObjectClient
             return;
         }
 
-        Send(operation, ChooseSession(operation, session));
+        bool mayHaveRun = operation.IsCounted && operation.Operation!.IsWrite;
+        Send(operation, ChooseSession(operation, session), mayHaveRun);
     }
 
-    private void Send(PendingOperation operation, OsdSession session)
+    private void Send(PendingOperation operation, OsdSession session, bool mayHaveRun = false)
     {
         ObjectOperation steps = operation.Operation!;
         OperationContext context = operation.Context;
@@ -392,11 +393,18 @@ public sealed partial class ObjectClient
             watch.OnSent(this, session);
         }
 
+        if (mayHaveRun && !context.IsRepeatable && _map!.Level >= FormatLevel.LateRepetitions)
+        {
+            flags |= OperationFlags.Repeated;
+        }
+
+        // To an OSD, 1 says that no earlier sending exists.
+        operation.Attempt = operation.Attempt == ushort.MaxValue ? (ushort)2 : (ushort)(operation.Attempt + 1);
         _body.Clear();
         new OperationRequest
         {
             Id = new OperationId(_options.ClientId, operation.Sequence),
-            Attempt = ++operation.Attempt,
+            Attempt = operation.Attempt,
             MapEpoch = _map!.Epoch,
             Pool = operation.Lane!.Group.Pool,
             Hash = operation.Hash,
@@ -407,6 +415,7 @@ public sealed partial class ObjectClient
             LockOwner = context.LockOwner,
             Committed = operation.Lane.Committed,
             Generation = (context.MoverPlace ?? operation.Place)?.Generation ?? 0,
+            FirstSentBy = operation.FirstSentBy,
             Name = operation.NameBuffer.AsSpan(0, operation.NameLength),
             StepCount = steps.Count,
             Steps = steps.EncodedSteps,

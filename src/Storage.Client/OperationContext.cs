@@ -31,7 +31,7 @@ public readonly record struct OperationContext(
     [Experimental(NoPromise.Id)]
     public DataUsage Use { get; init; }
 
-    /// <summary>The write does no harm if it is carried out again at any later time, so a tier's removal never
+    /// <summary>The write does no harm if it is carried out again at any later time, so a late repetition never
     /// ends it with <see cref="ResultCode.InDoubt"/>. That holds if nobody else can write the object without fencing
     /// this writer, and for a guarded write whose sender reads the object again when the guard fails.</summary>
     [Experimental(NoPromise.Id)]

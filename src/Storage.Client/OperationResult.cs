@@ -239,8 +239,8 @@ public readonly struct OperationResult : IDisposable, IEquatable<OperationResult
         result switch
         {
             ResultCode.NotPermitted => "the rights of this identity do not allow it",
-            ResultCode.InDoubt => "this client was cut off while a tier was removed, or the object is damaged, so the "
-                + "write may or may not have been done; check that, and repeat it if needed",
+            ResultCode.InDoubt => "this client was cut off for long, or the object is damaged, so the write may or may "
+                + "not have been done; check that, and repeat it if needed",
             _ => $"{result} ({(int)result})",
         };
 

@@ -29,6 +29,9 @@ internal sealed class PendingOperation(ObjectClient client)
     /// <summary>When a write was first sent to its present tier; by the loop's clock.</summary>
     public TimeSpan FirstSentAt { get; set; }
 
+    /// <summary>The map of that sending.</summary>
+    public Epoch FirstSentBy { get; set; }
+
     /// <summary>For a direct read; by the loop's clock.</summary>
     public TimeSpan SentDirectlyAt { get; set; }
 

@@ -174,6 +174,10 @@ public static class FormatLevel
     /// refuse such records, or leave them stale.</summary>
     public const byte NamedLosses = 7;
 
+    /// <summary>A repeated write says by which map it was first sent, which older OSDs would refuse. Monitors name an
+    /// admin request by its sender and content too, so that older ones would not recognise its repetition.</summary>
+    public const byte LateRepetitions = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

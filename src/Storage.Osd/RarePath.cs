@@ -31,6 +31,9 @@ public enum RarePath
     /// <summary>An operation that was sent again was known only by the ids kept beyond the log.</summary>
     DuplicateBeyondLog,
 
+    /// <summary>An operation was sent again so late that the PG could not tell whether it had been done.</summary>
+    DuplicateTooOld,
+
     /// <summary>An operation that was sent again found its first sending still in flight.</summary>
     DuplicateInFlight,
 
@@ -75,6 +78,12 @@ public enum RarePath
 
     /// <summary>A member that is not the primary sent a read back.</summary>
     DirectReadRefused,
+
+    /// <summary>A primary that could not read its own copy had other OSDs read for a client.</summary>
+    ReadFromPeer,
+
+    /// <summary>Repairs did not hold on a disk, and reads set off no more of them for a while.</summary>
+    RepairsPaused,
 
     /// <summary>An operation waited because the PG was peering.</summary>
     WaitedForActive,

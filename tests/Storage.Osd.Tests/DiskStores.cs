@@ -23,6 +23,9 @@ internal sealed class DiskStores(int count) : IDisposable
 
     public DiskObjectStore[] All { get; } = new DiskObjectStore[count];
 
+    /// <summary>The OSD whose disk answers each read with an error; -1 for none.</summary>
+    public int Unreadable { get; set; } = -1;
+
     public void Dispose()
     {
         Array.ForEach(All, store => store?.Abandon());
@@ -42,7 +45,10 @@ internal sealed class DiskStores(int count) : IDisposable
         string folder = Path.Combine(_folder, $"{osd}");
         BlockFile cache = BlockFile.Open(Path.Combine(folder, "cache"), create: true);
         cache.Allocate(4 << 20);
-        var device = new InlineDevice(loop, BlockFile.Open(Path.Combine(folder, DiskObjectStore.BlockFileName)));
+        var device = new InlineDevice(loop, BlockFile.Open(Path.Combine(folder, DiskObjectStore.BlockFileName)))
+        {
+            FailsReads = () => Unreadable == osd,
+        };
         return All[osd] = loop.Run(
             () =>
                 DiskObjectStore.OpenAsync(
@@ -61,10 +67,14 @@ internal sealed class DiskStores(int count) : IDisposable
     /// <summary>A file that is read and written on the loop, so that virtual time does not run ahead of it.</summary>
     private sealed class InlineDevice(IEventLoop loop, BlockFile file) : IBlockDevice
     {
+        private const int IoError = -5;
+
         public long Length => file.Length;
 
+        public Func<bool> FailsReads { get; init; } = () => false;
+
         public void Read(long offset, BufferSegment destination, BlockCompletion completion) =>
-            Complete(completion, file.Read(offset, destination));
+            Complete(completion, FailsReads() ? IoError : file.Read(offset, destination));
 
         public void Write(long offset, BufferSegment source, bool durable, BlockCompletion completion) =>
             Complete(completion, file.Write(offset, source, durable: false));

@@ -85,7 +85,7 @@ public sealed class FencingTests
             .Network.CreateTransport("newer", new PeerIdentity(EntityKind.Client, 9, 1), MapAuthority.Fsid)
             .Connect(cluster.Monitor.Map.FindOsd(new OsdId(0))!.Address, handler);
         cluster.RunFor(1);
-        Send(1, 3, OperationFlags.Write | (OperationFlags)0x4000, OperationCode.Create);
+        Send(1, 3, OperationFlags.Write | (OperationFlags)0x8000, OperationCode.Create);
         Send(2, 1, OperationFlags.Write, (OperationCode)63);
         Send(3, 1, OperationFlags.Write, (OperationCode)200);
         Send(4, 1, OperationFlags.Write, OperationCode.AssertMissing);

@@ -15,8 +15,8 @@ public readonly record struct OperationId(ulong Client, ulong Sequence)
 /// <summary>
 /// Client → primary OSD. Body: version u8, client u64, sequence u64, attempt u16, map epoch u32, pool i64, hash u32,
 /// flags u16, read snapshot u64, snapshot barrier u64, snapshot count u16 and that many u64 (newest first), lock owner
-/// u64, committed version (epoch u32, number u64) and generation u64 if the flags say so, name (length u16, UTF-8),
-/// step count u16, steps. Data segment: the steps' data.
+/// u64, committed version (epoch u32, number u64), generation u64 and first epoch u32 if the flags say so, name (length
+/// u16, UTF-8), step count u16, steps. Data segment: the steps' data.
 /// </summary>
 public readonly ref struct OperationRequest
 {
@@ -36,7 +36,8 @@ public readonly ref struct OperationRequest
         | OperationFlags.Tiered
         | OperationFlags.Mover
         | OperationFlags.Astray
-        | OperationFlags.Watch;
+        | OperationFlags.Watch
+        | OperationFlags.Repeated;
 
     /// <summary>The most steps in one operation.</summary>
     public const int MostSteps = 16_384;
@@ -89,6 +90,10 @@ public readonly ref struct OperationRequest
     /// <summary>For operations with <see cref="OperationFlags.Tiered"/>: see <see cref="ObjectPlace"/>.</summary>
     public ulong Generation { get; init; }
 
+    /// <summary>For writes with <see cref="OperationFlags.Repeated"/>: the map of the first sending that may have been
+    /// carried out. None for all others.</summary>
+    public Epoch FirstSentBy { get; init; }
+
     /// <summary>The object's name in UTF-8.</summary>
     public ReadOnlySpan<byte> Name { get; init; }
 
@@ -128,6 +133,11 @@ public readonly ref struct OperationRequest
         if ((Flags & OperationFlags.Tiered) != 0)
         {
             writer.WriteUInt64(Generation);
+        }
+
+        if ((Flags & OperationFlags.Repeated) != 0)
+        {
+            writer.WriteUInt32(FirstSentBy.Value);
         }
 
         writer.WriteUInt16((ushort)Name.Length);
@@ -177,6 +187,7 @@ public readonly ref struct OperationRequest
                 ? new PgVersion(new Epoch(reader.ReadUInt32()), reader.ReadUInt64())
                 : PgVersion.Zero;
         ulong generation = (flags & OperationFlags.Tiered) != 0 ? reader.ReadUInt64() : 0;
+        Epoch firstSentBy = (flags & OperationFlags.Repeated) != 0 ? new Epoch(reader.ReadUInt32()) : Epoch.None;
         int nameLength = reader.ReadUInt16();
         if (nameLength > ObjectId.LongestName)
         {
@@ -221,6 +232,7 @@ public readonly ref struct OperationRequest
             LockOwner = lockOwner,
             Committed = committed,
             Generation = generation,
+            FirstSentBy = firstSentBy,
             Name = name,
             StepCount = steps,
             Steps = packed,
@@ -283,6 +295,10 @@ public enum OperationFlags : ushort
     /// <summary>The primary is to send <see cref="MessageType.WatchesEnded"/> once, at the latest when the next write
     /// to the object ends or its map changes.</summary>
     Watch = 8192,
+
+    /// <summary>A write that was sent before, and must not run twice. A PG that can no longer tell whether it has run
+    /// answers <see cref="ResultCode.InDoubt"/>.</summary>
+    Repeated = 16384,
 }
 
 /// <summary>

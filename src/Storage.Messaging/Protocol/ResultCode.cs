@@ -52,7 +52,8 @@ public enum ResultCode
     /// <summary>Unknown step (EOPNOTSUPP).</summary>
     NotSupported = -95,
 
-    /// <summary>The write may or may not have been carried out (ETIMEDOUT). Its tier was removed while this client was
-    /// cut off, so nobody can tell any more. Or its object became unreadable before all members had it.</summary>
+    /// <summary>The write may or may not have been carried out (ETIMEDOUT). This client was cut off for so long that its
+    /// tier was removed, or its PG has forgotten it. Or its object became unreadable before all members had it. Or
+    /// another client has the same id.</summary>
     InDoubt = -110,
 }

@@ -32,6 +32,10 @@ public sealed class MemoryDisk
     /// <summary>Added to the time of each request. May be changed at any time.</summary>
     public TimeSpan Delay { get; set; }
 
+    /// <summary>The share of reads that end with an error wherever they are, 0 to 1. May be changed at any time.
+    /// </summary>
+    public double FailingReads { get; set; }
+
     /// <summary>Requests that get no answer until this is changed.</summary>
     public Device.BlockOperations Hanging { get; set; }
 

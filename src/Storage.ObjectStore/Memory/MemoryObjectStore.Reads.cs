@@ -226,7 +226,10 @@ public sealed partial class MemoryObjectStore
             return ReadStatus.NotFound;
         }
 
-        if (_readErrors.Contains((collection, id)))
+        if (
+            _readErrors.Contains((collection, id))
+            || (_disk.FailingReads > 0 && _random.NextDouble() < _disk.FailingReads)
+        )
         {
             return ReadStatus.IoError;
         }

@@ -21,16 +21,16 @@ internal sealed partial class ClientGate(
 ) : IClientAnswers
 {
     private readonly HashSet<IConnection> _forProbes = [];
+    private readonly List<ClientSession> _sessions = []; // the oldest first
     private List<ClientOperation> _held = [];
     private LargeWriteQueue? _largeWrites;
-    private int _clients;
     private bool _isRerouting;
 
     /// <summary>Operations that wait for a map.</summary>
     public int Held => _held.Count;
 
     /// <summary>Bytes of operations that each client may have under way.</summary>
-    public long ShareOfBytes => state.Options.ClientBytes / Math.Max(1, _clients - _forProbes.Count);
+    public long ShareOfBytes => state.Options.ClientBytes / Math.Max(1, _sessions.Count - _forProbes.Count);
 
     /// <summary>Who is told of writes.</summary>
     public WatchedObjects Watches => field ??= new WatchedObjects(state);
@@ -40,8 +40,22 @@ internal sealed partial class ClientGate(
     /// <summary>A client has connected.</summary>
     public IConnectionHandler Open(IConnection connection)
     {
-        _clients++;
-        return new ClientSession(state, this, maps, connection);
+        _sessions.Add(new ClientSession(state, this, maps, connection));
+        return _sessions[^1];
+    }
+
+    /// <summary>A connection has brought its first operation, so its client has given up those that it made before.
+    /// </summary>
+    /// <remarks>The network may still deliver a write on one of those, long after the client has repeated that write
+    /// here and has written newer data.</remarks>
+    public void Supersede(ClientSession newest)
+    {
+        foreach (ClientSession older in _sessions.TakeWhile(session => session != newest))
+        {
+            older.IsSuperseded |=
+                older.Connection.Peer.Id == newest.Connection.Peer.Id
+                && older.Connection.Principal.Name == newest.Connection.Principal.Name;
+        }
     }
 
     /// <summary>A connection carries only probes of the link, and so needs no share of the memory.</summary>
@@ -51,7 +65,7 @@ internal sealed partial class ClientGate(
     public void OnClosed(IConnection connection)
     {
         accepted.Remove(connection);
-        _clients--;
+        _sessions.RemoveAll(session => session.Connection == connection);
         _forProbes.Remove(connection);
         Watches.Forget(connection);
         if (state.IsRunning)
@@ -76,6 +90,12 @@ internal sealed partial class ClientGate(
         if (request.Id.Client != connection.Peer.Id)
         {
             throw new MalformedDataException($"operation {request.Id} from {connection.Peer}");
+        }
+
+        if (session.IsSuperseded)
+        {
+            connection.Close();
+            return;
         }
 
         if (request.Unknown is not null)

@@ -17,11 +17,18 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
     private bool _runsOsds;
     private int _underWay;
     private long _bytes;
+    private bool _hasBegun;
     private bool _isPaused;
     private bool _isCongested;
     private bool _wasRefused;
     private bool _isForProbes;
     private MapStamp _clientMap;
+
+    public IConnection Connection => connection;
+
+    /// <summary>Its client has sent operations on a later connection, and those on this one must have no effect.
+    /// </summary>
+    public bool IsSuperseded { get; set; }
 
     /// <summary>The oldest map that is sure to know the client's identity.</summary>
     public Epoch KnownFrom { get; } = connection.Principal.Since;
@@ -77,6 +84,12 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
     /// <summary>An operation of so many bytes begins.</summary>
     public void OnBegin(int bytes)
     {
+        if (!_hasBegun)
+        {
+            _hasBegun = true;
+            gate.Supersede(this);
+        }
+
         _underWay++;
         OnGrowth(bytes);
     }

@@ -175,6 +175,10 @@ internal sealed class GroupState
     /// <summary>Objects whose copy here cannot be read.</summary>
     public HashSet<ObjectId> Damaged { get; } = [];
 
+    /// <summary>As the primary: objects that <see cref="PeerReads"/> has others read, with the number of such
+    /// reads.</summary>
+    public Dictionary<ObjectId, int> ReadOnPeers { get; } = [];
+
     /// <summary>Missing objects that nobody has whom the primary could ask.</summary>
     public HashSet<ObjectId> Unfound { get; } = [];
 

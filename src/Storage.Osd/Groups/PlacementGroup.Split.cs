@@ -93,6 +93,7 @@ internal sealed partial class PlacementGroup
         Transaction transaction = child._store.Transaction;
         transaction.Touch(child.State.Collection, GroupStore.MetaObject);
         _state.Log.CopyTo(child.State.Log, id.Seed, child.State.HashBits);
+        child._log.PersistForgotten();
         child._log.AppendDuplicates([.. child.State.Log.Duplicates]);
         foreach (PgLogEntry entry in child.State.Log.Entries)
         {

@@ -130,7 +130,8 @@ internal sealed partial class PlacementGroup
         _recovery = new Recovery(host, _state, _recoveries, this);
         _backfiller = new Backfiller(host, _state, _store, _recoveries, this);
         _targetSlots = new TargetSlots(host, host, host, _state);
-        _shardRepairs = new ShardRepairs(_state, _store, _faults, _recoveries, _scrubber, this);
+        var repairs = new RepairLimit(host);
+        _shardRepairs = new ShardRepairs(_state, _store, _faults, _recoveries, _scrubber, repairs, this);
         var gate = new WriteGate(_state, _scrubber, _recoveries, _store.Erasure?.Reader);
         _trimming = new SnapshotTrimming(host, _state, _store, _snapshots, gate, _recovery, _replication);
         _salvage = new SalvageParts(
@@ -232,6 +233,8 @@ internal sealed partial class PlacementGroup
                 _faults,
                 _snapshots,
                 _salvage.Reads,
+                new PeerReads(host, _state, _salvage.Collector, id => _operations!.RetryObject(id)),
+                repairs,
                 _replication,
                 (read, verdict) => _operations!.TakeBack(read, verdict)
             )
@@ -390,7 +393,7 @@ internal sealed partial class PlacementGroup
             _trimming.Tick();
             _scrubber.Tick();
             _counts.Tick();
-            _operations.TickSpace();
+            _operations.Tick();
             _tierGate.Tick();
         }
         else

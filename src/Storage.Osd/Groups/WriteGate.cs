@@ -12,7 +12,8 @@ namespace Storage.Osd;
 internal sealed class WriteGate(GroupState state, Scrubber scrubber, RecoveryOperations recoveries, ShardReader? shards)
 {
     /// <summary>Whether rows of an object are being gathered. It may be cloned meanwhile, but not changed.</summary>
-    public bool IsGathered(ObjectId id) => shards is not null && shards.IsHeld(id);
+    public bool IsGathered(ObjectId id) =>
+        shards is null ? state.ReadOnPeers.Count > 0 && state.ReadOnPeers.ContainsKey(id) : shards.IsHeld(id);
 
     /// <summary>Whether the clone of a removed snapshot may go. Nobody has to recover it for that.</summary>
     public bool MayDropClone(ObjectId clone) => !IsGathered(clone) && (IsOpen(clone) || MayPassMissing(clone));

@@ -40,7 +40,8 @@ internal sealed class FaultTolerance(SimulatedCluster cluster)
                 or FaultKind.WriteError
                 or FaultKind.SlowDisk
                 or FaultKind.HungDisk
-                or FaultKind.CrawlingDisk;
+                or FaultKind.CrawlingDisk
+                or FaultKind.FailingReads;
 
     /// <summary>A fault begins.</summary>
     /// <param name="length">How long it lasts at most.</param>
@@ -57,7 +58,7 @@ internal sealed class FaultTolerance(SimulatedCluster cluster)
         (Victim, _life) = (only, only?.Starts ?? 0);
     }
 
-    /// <summary>Whether an OSD's disk has ever hung, or been slower than another one.</summary>
+    /// <summary>Whether an OSD's disk has ever hung, failed its reads, or been slower than another one.</summary>
     public bool HasHadSickDisk(OsdId osd) => _sickness.ContainsKey(osd);
 
     /// <summary>Whether the monitors may still set an OSD aside for what its disk has done until just now.</summary>
@@ -76,7 +77,12 @@ internal sealed class FaultTolerance(SimulatedCluster cluster)
             common = cluster.Osds.Select(osd => osd.Disk.Delay).DefaultIfEmpty().Min();
         foreach (OsdNode osd in cluster.Osds)
         {
-            if (osd.Disk.Hanging != BlockOperations.None || osd.Disk.Slowness > 1 || osd.Disk.Delay > common)
+            if (
+                osd.Disk.Hanging != BlockOperations.None
+                || osd.Disk.Slowness > 1
+                || osd.Disk.Delay > common
+                || osd.Disk.FailingReads > 0
+            )
             {
                 _sickness[osd.Id] = (_sickness.GetValueOrDefault(osd.Id).Total + Interval, now);
             }

@@ -264,14 +264,14 @@ internal sealed class GroupWatch(SimulatedCluster cluster, StripeLayout? layout)
     // Who is active has all that was ever committed.
     private void CheckLog(PgId id, GroupRecord record, OsdNode osd, GroupView group)
     {
-        ulong recognised =
-            group.Info.LastUpdate.Number
-            - Math.Min(group.Info.LastUpdate.Number, (ulong)(cluster.Scenario.LogEntries * 3));
+        int kept = Math.Min(cluster.Scenario.LogEntries * 3, cluster.Scenario.DuplicateEntries);
+        ulong recognised = group.Info.LastUpdate.Number - Math.Min(group.Info.LastUpdate.Number, (ulong)kept);
+        bool forgetsEarly = kept == cluster.Scenario.DuplicateEntries;
         foreach (LoggedWrite entry in record.Committed.Values)
         {
             CheckEntry(id, osd, group, entry);
             if (
-                entry.Version.Number > recognised
+                (entry.Version.Number > recognised || (forgetsEarly && !group.Log.MayHaveForgotten(entry.Operation)))
                 && entry.Operation.Client != 0
                 && !group.Log.Recognises(entry.Operation)
             )

@@ -204,8 +204,8 @@ internal sealed class ClientNode : SimulatedNode
         }
     }
 
-    // The history accepts any fate of such a write, so it may end in this way only if its object is damaged, or if it
-    // has outlasted a tier's grace.
+    // The history accepts any fate of such a write, so it may end in this way only if its object is damaged, if it
+    // has outlasted a tier's grace, or if more writes have followed it than a PG keeps the ids of.
     private void OnLeftInDoubt(HistoryEntry call)
     {
         const double ClockMargin = 0.8;
@@ -213,7 +213,10 @@ internal sealed class ClientNode : SimulatedNode
         bool isLate =
             Cluster.Tiers is not null
             && Cluster.Loop.Now - call.InvokedAt >= TierTime.GraceIn(Client!.Map!) * ClockMargin;
-        if (!isLate && !Cluster.Damaged.Any(damaged => damaged.Name == call.ObjectName))
+        bool isForgotten =
+            _history.Entries.Count(other => other.CompletedOrder > call.InvokedOrder && other.Call.IsWrite)
+            > Cluster.Scenario.DuplicateEntries;
+        if (!isLate && !isForgotten && !Cluster.Damaged.Any(damaged => damaged.Name == call.ObjectName))
         {
             _failed(new InvalidOperationException($"{Name} was left in doubt without need: {call.ObjectName} {call}"));
         }

@@ -44,9 +44,7 @@ internal sealed class OsdProcess
             LogEntries = scenario.LogEntries,
             LogEntriesInAll = scenario.LogEntriesInAll,
             LargestLag = (ulong)scenario.LargestLag,
-            // As in production: a client that is cut off for longer than so many writes of a PG may find its retry
-            // forgotten, which is a limit and no bug.
-            DuplicateEntries = 2000,
+            DuplicateEntries = scenario.DuplicateEntries,
             MapEpochsKept = 30,
             RecoveryChunkBytes = scenario.RecoveryChunkBytes,
             MostBackgroundBytes = scenario.BackgroundBytes,

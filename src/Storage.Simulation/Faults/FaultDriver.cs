@@ -171,6 +171,7 @@ internal sealed partial class FaultDriver
                     or FaultKind.SlowDisk
                     or FaultKind.HungDisk
                     or FaultKind.CrawlingDisk
+                    or FaultKind.FailingReads
                     or FaultKind.OverloadedDisks
                     or FaultKind.ReadError
                     or FaultKind.WriteError
@@ -368,7 +369,7 @@ internal sealed partial class FaultDriver
                 osd!.SlowDown(3 * Math.Pow(40, fault.Targets[1] % 1000 / 1000.0));
                 After(fault.Duration, () => osd.SlowDown(1));
                 break;
-            case FaultKind.HungDisk or FaultKind.CrawlingDisk or FaultKind.OverloadedDisks:
+            case FaultKind.HungDisk or FaultKind.CrawlingDisk or FaultKind.FailingReads or FaultKind.OverloadedDisks:
                 done = SickDiskFaults.Inject(fault, osd!, After);
                 break;
             case FaultKind.ClockDrift:

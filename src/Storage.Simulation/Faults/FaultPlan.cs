@@ -158,6 +158,9 @@ public enum FaultKind
     /// <summary>A disk answers each request 0.1 to 3 s late, for long enough to be set aside.</summary>
     CrawlingDisk,
 
+    /// <summary>A disk takes writes, and fails all of its reads or a share of them.</summary>
+    FailingReads,
+
     /// <summary>All disks crawl alike, which must set none of them aside.</summary>
     OverloadedDisks,
 
@@ -251,7 +254,7 @@ public sealed record FaultPlan(IReadOnlyList<Fault> Faults)
                 FaultKind.LongCrash or FaultKind.Maintenance or FaultKind.ClusterNetwork => 8
                     + Exponential.Draw(random, 10),
                 FaultKind.FullDatabase => 2 + Exponential.Draw(random, 12),
-                FaultKind.HungDisk => 5 + Exponential.Draw(random, 40),
+                FaultKind.HungDisk or FaultKind.FailingReads => 5 + Exponential.Draw(random, 40),
                 FaultKind.CrawlingDisk or FaultKind.OverloadedDisks => 30 + Exponential.Draw(random, 40),
                 FaultKind.LoseSite => 3 + Exponential.Draw(random, 10),
                 FaultKind.OsdOut => 1 + Exponential.Draw(random, 8),

@@ -436,6 +436,56 @@ internal static class NamedScenarios
         },
         new Scenario
         {
+            Name = "late",
+            LogEntries = 6,
+            DuplicateEntries = 4,
+            PgCount = 1,
+            Objects = 3,
+            Clients = 3,
+            Volumes = 0,
+            Operators = 0,
+            LockShare = 0,
+            SnapshotShare = 0,
+            MonitorChangeShare = 0,
+            UpgradeShare = 0,
+            ThinkTime = TimeSpan.FromMilliseconds(40),
+            Duration = TimeSpan.FromSeconds(15),
+            FaultInterval = TimeSpan.FromSeconds(0.6),
+            Faults = Mix(
+                (FaultKind.Pause, 5),
+                (FaultKind.BreakConnections, 3),
+                (FaultKind.OneWayPartition, 3),
+                (FaultKind.SlowLink, 2),
+                (FaultKind.CrashAtEffect, 2),
+                (FaultKind.CrashOsd, 1),
+                (FaultKind.PowerLoss, 0.5),
+                (FaultKind.OsdOut, 1),
+                (FaultKind.PoolSplit, 0.5)
+            ),
+        },
+        new Scenario
+        {
+            Name = "unreadable",
+            Duration = TimeSpan.FromSeconds(50),
+            FaultInterval = TimeSpan.FromSeconds(8),
+            LoneFaultShare = 0.5,
+            MaxOsds = 5,
+            ThinkTime = TimeSpan.FromMilliseconds(500),
+            DisksVary = false,
+            Operators = 0,
+            MonitorChangeShare = 0,
+            UpgradeShare = 0.1,
+            Faults = Mix(
+                (FaultKind.FailingReads, 8),
+                (FaultKind.BreakConnections, 1),
+                (FaultKind.CrashLeader, 1),
+                (FaultKind.RestartOsd, 1),
+                (FaultKind.OsdOut, 1),
+                (FaultKind.PoolSplit, 0.5)
+            ),
+        },
+        new Scenario
+        {
             Name = "disks",
             Faults = Mix(
                 (FaultKind.FlipBit, 3),

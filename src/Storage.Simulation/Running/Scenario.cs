@@ -66,6 +66,10 @@ public sealed record Scenario
     /// <summary>PG log entries that OSDs keep: few, so that backfill happens as well as log recovery.</summary>
     public int LogEntries { get; init; } = 20;
 
+    /// <summary>Writes before those whose ids a PG keeps. With few, repetitions come too late to be recognised.
+    /// </summary>
+    public int DuplicateEntries { get; init; } = 2000;
+
     /// <summary>Log entries that all PGs of an OSD may keep together beyond that.</summary>
     public int LogEntriesInAll { get; init; }
 
@@ -300,6 +304,7 @@ public sealed record Scenario
             || Clients < (Cloners + BlockGateways + JobGateways > 0 ? 0 : 1)
             || Concurrency < 1
             || LogEntries < 1
+            || DuplicateEntries < 0
             || Operators < 0
             || Lockers < 0
             || Guests < 0
@@ -397,6 +402,7 @@ public sealed record Scenario
             ("device_classes", DeviceClasses),
             ("log_entries", LogEntries),
             ("log_entries_in_all", LogEntriesInAll),
+            ("duplicate_entries", DuplicateEntries),
             ("largest_lag", LargestLag),
             ("operators", Operators),
             ("lease_ms", LeaseLength.TotalMilliseconds),
@@ -464,6 +470,7 @@ public sealed record Scenario
             "device_classes" => this with { DeviceClasses = (int)number },
             "log_entries" => this with { LogEntries = (int)number },
             "log_entries_in_all" => this with { LogEntriesInAll = (int)number },
+            "duplicate_entries" => this with { DuplicateEntries = (int)number },
             "largest_lag" => this with { LargestLag = (int)number },
             "objects" => this with { Objects = (int)number },
             "clients" => this with { Clients = (int)number },

@@ -80,6 +80,8 @@ public static class StandardRuns
         ("flags", 1, 40),
         ("refill", 1, 30),
         ("breaks", 1, 40),
+        ("late", 1, 60),
+        ("unreadable", 1, 60),
         ("calm", 1, 10),
         ("conversions", 1, 40),
         ("erasure", 1, 1000),

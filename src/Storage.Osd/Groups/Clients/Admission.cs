@@ -44,7 +44,8 @@ internal sealed class Admission(
         ?? ObjectIsAtHand(operation, line)
         ?? LeaseIsHeld()
         ?? RowsAreFree(operation)
-        // Whether this copy can vouch for the object.
+        // Whether this copy can vouch for the operation and its object. No other tier could tell what was done here.
+        ?? IsNewOrKnown(operation)
         ?? CopyIsTrusted(operation)
         ?? lostLog.Judge(operation, report)
         ?? LiesInThisTier(operation, report);
@@ -173,6 +174,33 @@ internal sealed class Admission(
 
     private Verdict? RowsAreFree(ClientOperation operation) =>
         operation.IsWrite && writable.IsGathered(operation.Object) ? Verdict.WaitFor(WaitReason.Rows) : null;
+
+    // A write that ran a second time would undo all that others have written since the first.
+    private Verdict.Refuse? IsNewOrKnown(ClientOperation operation)
+    {
+        if (
+            !MayHaveRun(operation)
+            || !state.Log.Forgotten.MayInclude(operation.Id, operation.FirstSentBy)
+            || state.Log.TryFindOperation(operation.Id, out _)
+        )
+        {
+            return null;
+        }
+
+        host.Reached(RarePath.DuplicateTooOld);
+        return new Verdict.Refuse(ResultCode.InDoubt);
+    }
+
+    // Where clients do not say which writes must run only once, that holds for all but those under a lock.
+    private bool MayHaveRun(ClientOperation operation) =>
+        operation is { MayRepeat: true, IsWrite: true }
+        && (
+            operation.FirstSentBy != Epoch.None
+            || (
+                operation.LockOwner == 0
+                && Math.Min(operation.Connection.Peer.Level, state.Map.Level) < FormatLevel.LateRepetitions
+            )
+        );
 
     private Verdict? CopyIsTrusted(ClientOperation operation)
     {

@@ -28,6 +28,9 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
 
     public ushort Attempt { get; private set; }
 
+    /// <summary>Whether it was sent before, or was under way here when an interval ended.</summary>
+    public bool MayRepeat { get; set; }
+
     public Epoch MapEpoch { get; private set; }
 
     /// <summary>The pool; the PG follows from the map and <see cref="Object"/>'s hash.</summary>
@@ -49,6 +52,9 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
 
     /// <summary>See <see cref="OperationRequest.Committed"/>.</summary>
     public PgVersion Committed { get; private set; }
+
+    /// <summary>See <see cref="OperationRequest.FirstSentBy"/>.</summary>
+    public Epoch FirstSentBy { get; private set; }
 
     /// <summary>See <see cref="OperationRequest.Generation"/>.</summary>
     public ulong Generation { get; private set; }
@@ -105,6 +111,9 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
     /// <summary>How often it has waited for what it needs to be fetched.</summary>
     public int FetchRounds { get; set; }
 
+    /// <summary>The primary could not read its own copy for it, and does not repair that now.</summary>
+    public bool ReadsOnPeers { get; set; }
+
     /// <summary>See <see cref="OperationTrace.Durable"/>; null unless it is traced.</summary>
     public List<(OsdId Osd, TimeSpan At)>? Durable { get; private set; }
 
@@ -127,6 +136,7 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
         Connection = connection;
         Id = request.Id;
         Attempt = request.Attempt;
+        MayRepeat = request.Attempt != 1;
         MapEpoch = request.MapEpoch;
         Pool = request.Pool;
         Object = id;
@@ -135,6 +145,7 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
         SnapshotBarrier = request.SnapshotBarrier;
         LockOwner = request.LockOwner;
         Committed = request.Committed;
+        FirstSentBy = request.FirstSentBy;
         (Generation, Place, HasWaitedForMover) = (request.Generation, default, false);
         Target = id;
         if (_snapshots.Length < request.Snapshots.Length)
@@ -148,6 +159,7 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
         Arrived = now;
         Queued = TimeSpan.Zero;
         FetchRounds = 0;
+        ReadsOnPeers = false;
         Durable = (Flags & OperationFlags.Trace) == 0 ? null : [];
         if (_steps.Length < request.Steps.Length)
         {

@@ -26,6 +26,8 @@ internal sealed class ClientReads
     private readonly ObjectFaults _faults;
     private readonly SnapshotClones _snapshots;
     private readonly SalvageReads _salvage;
+    private readonly PeerReads _peers;
+    private readonly RepairLimit _repairs;
     private readonly Replication _replication;
     private readonly Action<ClientOperation, Verdict?> _takeBack;
     private readonly StoredListing _listing;
@@ -40,6 +42,8 @@ internal sealed class ClientReads
         ObjectFaults faults,
         SnapshotClones snapshots,
         SalvageReads salvage,
+        PeerReads peers,
+        RepairLimit repairs,
         Replication replication,
         Action<ClientOperation, Verdict?> takeBack
     )
@@ -51,6 +55,8 @@ internal sealed class ClientReads
         _faults = faults;
         _snapshots = snapshots;
         _salvage = salvage;
+        _peers = peers;
+        _repairs = repairs;
         _replication = replication;
         _takeBack = takeBack;
         _spares = host.Pools.Reads;
@@ -225,6 +231,10 @@ internal sealed class ClientReads
         {
             _salvage.Start(survey, read, index, offset, length);
         }
+        else if (read.Operation.ReadsOnPeers)
+        {
+            _peers.Start(read, index, id, read.Version, offset, length);
+        }
         else if (_store.Erasure is not { } erasure)
         {
             _reads.Start(read, index, id, offset, length);
@@ -315,13 +325,31 @@ internal sealed class ClientReads
     }
 
     // Our copy is damaged: it counts as missing until another copy has replaced it; the client is answered from that.
+    // If that has not helped before, the client is answered from the other copies themselves.
     private void OnReadError(ClientOperation operation, ReadStatus status)
     {
-        if (status != ReadStatus.NotFound)
+        ObjectId id = operation.Target;
+        Verdict? verdict = null;
+        if (status == ReadStatus.NotFound || _state.Missing.ContainsKey(id))
         {
-            _faults.MarkDamaged(operation.Target);
+            operation.ReadsOnPeers = false;
+        }
+        else if (!operation.ReadsOnPeers && _repairs.TryBegin(_state.Self, id))
+        {
+            _faults.MarkDamaged(id);
+        }
+        else if (!operation.ReadsOnPeers && _peers.ArePossible)
+        {
+            operation.ReadsOnPeers = true;
+        }
+        else
+        {
+            // Only recovery can tell whether the bytes are to be had anywhere.
+            operation.ReadsOnPeers = false;
+            _faults.MarkDamaged(id);
+            verdict = Verdict.WaitFor(WaitReason.Pause);
         }
 
-        _takeBack(operation, null);
+        _takeBack(operation, verdict);
     }
 }

@@ -53,6 +53,13 @@ internal sealed class ClientWrites
     {
         if (_state.Log.TryFindOperation(operation.Id, out PgVersion known))
         {
+            // A first sending repeats nothing. If a later one has overtaken it, nobody waits for its answer; otherwise
+            // two senders use one id, and this write must not be taken for done.
+            if (!operation.MayRepeat || _state.Log.HashAt(known) != operation.Object.Hash)
+            {
+                return new Verdict.Refuse(ResultCode.InDoubt);
+            }
+
             AnswerRetry(operation, known);
             return null;
         }

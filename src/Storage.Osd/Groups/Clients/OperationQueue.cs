@@ -28,8 +28,8 @@ internal sealed class OperationQueue(
     private readonly Dictionary<ObjectId, Queue<ClientOperation>> _forObject = [];
     private readonly List<ClientOperation> _forLease = [];
 
-    // Objects with operations for which the disk has room once what was freed came back.
-    private readonly List<ObjectId> _forSpace = [];
+    // Objects whose operations try again with the next tick.
+    private readonly List<(ObjectId Object, WaitReason Reason)> _forTick = [];
 
     public Action<ClientOperation, ObjectId> OnFetched => field ??= (_, id) => RetryObject(id);
 
@@ -170,9 +170,9 @@ internal sealed class OperationQueue(
                 _forLease.Add(operation);
                 lease.Renew();
                 break;
-            case WaitReason.Space:
+            case WaitReason.Space or WaitReason.Pause:
                 LineUp(operation, id);
-                _forSpace.Add(id);
+                _forTick.Add((id, wait.Reason));
                 break;
             case WaitReason.OldBlocks:
                 LineUpFirst(operation);
@@ -313,16 +313,16 @@ internal sealed class OperationQueue(
         }
     }
 
-    /// <summary>The disk may have got back what was freed.</summary>
-    public void TickSpace()
+    /// <summary>Pauses are over, and the disk may have got back what was freed.</summary>
+    public void Tick()
     {
-        if (_forSpace.Count == 0)
+        if (_forTick.Count == 0)
         {
             return;
         }
 
-        ObjectId[] waiting = [.. _forSpace];
-        _forSpace.Clear();
+        ObjectId[] waiting = [.. _forTick.Select(wait => wait.Object)];
+        _forTick.Clear();
         foreach (ObjectId id in waiting)
         {
             RetryObject(id);
@@ -330,7 +330,11 @@ internal sealed class OperationQueue(
     }
 
     /// <summary>The interval ended while an operation was under way.</summary>
-    public void Requeue(ClientOperation operation) => _forActive.Enqueue(operation);
+    public void Requeue(ClientOperation operation)
+    {
+        operation.MayRepeat = true;
+        _forActive.Enqueue(operation);
+    }
 
     /// <summary>After a split, operations on objects of other groups leave.</summary>
     public void RerouteForeign()
@@ -368,7 +372,7 @@ internal sealed class OperationQueue(
         }
 
         _forObject.Clear();
-        _forSpace.Clear();
+        _forTick.Clear();
         if (!state.IsPrimary || all)
         {
             while (_forActive.TryDequeue(out ClientOperation? operation))
@@ -439,10 +443,10 @@ internal sealed class OperationQueue(
         {
             if (queue.Contains(operation))
             {
-                return _forSpace.Contains(id)
+                return _forTick.Contains((id, WaitReason.Space))
                         ? "waits for room that its nearly full disk gets back with its next checkpoint"
                     : tiers.Blocks(id) ? $"waits for {id} to move to another tier"
-                    : gate.IsGathered(id) ? $"waits for other OSDs to read their shards of {id}"
+                    : gate.IsGathered(id) ? $"waits for other OSDs to read their {state.Pool.PartsName} of {id}"
                     : queue.Peek().FetchRounds > 0 && gate.IsOpen(id)
                         ? $"waits for the disk to read the metadata of {id}"
                     : $"waits for the recovery of {id}";

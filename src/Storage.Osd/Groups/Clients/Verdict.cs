@@ -34,6 +34,9 @@ internal enum WaitReason : byte
     /// <summary>The disk is about to get back what was freed.</summary>
     Space,
 
+    /// <summary>No copy could be read, and trying again at once would only keep the disks busy.</summary>
+    Pause,
+
     /// <summary>A mover is at its object already.</summary>
     Mover,
 

@@ -9,6 +9,7 @@ namespace Storage.Osd;
 /// <param name="faults">Takes what is damaged here.</param>
 /// <param name="recoveries">Knows which objects are being copied.</param>
 /// <param name="scrubber">Knows which objects are being compared.</param>
+/// <param name="limit">Ends repairs that do not hold.</param>
 /// <param name="events">Has them rebuilt.</param>
 internal sealed class ShardRepairs(
     GroupState state,
@@ -16,6 +17,7 @@ internal sealed class ShardRepairs(
     ObjectFaults faults,
     RecoveryOperations recoveries,
     Scrubber scrubber,
+    RepairLimit limit,
     IRecoveryEvents events
 )
 {
@@ -50,7 +52,7 @@ internal sealed class ShardRepairs(
     private void Repair(OsdId osd, ObjectId id)
     {
         PgVersion version = store.VersionOf(id);
-        if (version == PgVersion.Zero || state.Missing.ContainsKey(id))
+        if (version == PgVersion.Zero || state.Missing.ContainsKey(id) || IsLeftOut(osd, id))
         {
             return;
         }
@@ -69,4 +71,9 @@ internal sealed class ShardRepairs(
 
         events.OnWanted(id);
     }
+
+    // Reads that were under way together all report the shard, and must not count as several repairs.
+    private bool IsLeftOut(OsdId osd, ObjectId id) =>
+        !(state.Peers.TryGetValue(osd, out PeerState? peer) && peer.Missing.ContainsKey(id))
+        && !limit.TryBegin(osd, id);
 }

@@ -35,6 +35,9 @@ public readonly struct LogView
     /// <summary>Whether a retry of an operation would be recognised, also beyond the tail.</summary>
     public bool Recognises(OperationId operation) => _log.TryFindOperation(operation, out _);
 
+    /// <summary>Whether a repetition that is not recognised would be refused, and not run again.</summary>
+    public bool MayHaveForgotten(OperationId operation) => _log.Forgotten.MayInclude(operation, Epoch.None);
+
     /// <summary>The operation of the entry with a version; false if the log has no such entry.</summary>
     public bool TryFindOperationOf(PgVersion version, out OperationId operation) =>
         _log.TryFindOperationOf(version, out operation);

@@ -12,6 +12,9 @@ namespace Storage.Osd;
 /// <param name="store">Whose transaction the records go into.</param>
 internal sealed class LogRecords(IGroupEnvironment host, GroupState state, GroupStore store)
 {
+    // Older releases leave it as it is. It then lacks what they have forgotten, but says nothing untrue.
+    private const string ForgottenAttribute = "forgotten";
+
     private readonly WireWriter _record = host.Pools.Record;
 
     // Places of the log on disk, to know from where on it is needed. All that lies before _forgetBefore goes with the
@@ -36,6 +39,7 @@ internal sealed class LogRecords(IGroupEnvironment host, GroupState state, Group
         if (_forgetBefore > 0)
         {
             store.Transaction.TrimLog(state.Collection, _forgetBefore);
+            PersistForgotten();
         }
     }
 
@@ -77,8 +81,26 @@ internal sealed class LogRecords(IGroupEnvironment host, GroupState state, Group
     public void Clear()
     {
         store.Transaction.TrimLog(state.Collection, long.MaxValue);
+        PersistForgotten();
         _marks.Clear();
         _forgetBefore = 0;
+    }
+
+    /// <summary>Goes with each transaction that takes records off the disk.</summary>
+    public void PersistForgotten()
+    {
+        if (state.Log.Forgotten.Count > 0)
+        {
+            var writer = new WireWriter(); // the scratch writer may hold the write that is being sent
+            state.Log.Forgotten.Stamp(state.Map.Epoch);
+            state.Log.Forgotten.Encode(writer);
+            store.Transaction.SetAttribute(
+                state.Collection,
+                GroupStore.MetaObject,
+                ForgottenAttribute,
+                writer.ToArray()
+            );
+        }
     }
 
     /// <summary>Writes all of the log anew.</summary>
@@ -129,6 +151,19 @@ internal sealed class LogRecords(IGroupEnvironment host, GroupState state, Group
 
     public void Load()
     {
+        if (
+            host.Store.TryGetAttribute(
+                state.Collection,
+                GroupStore.MetaObject,
+                ForgottenAttribute,
+                out ReadOnlyMemory<byte> kept
+            )
+        )
+        {
+            var reader = new WireReader(kept.Span);
+            state.Log.Forgotten.Include(ref reader);
+        }
+
         PgLogRecord.Load(host.Store, state.Collection, state.Log, state.Info, _marks);
         _lastMark = _marks.Count > 0 ? _marks.Last().Index : host.Store.GetLog(state.Collection).First;
         while (state.Log.TryDropDuplicate(host.Options.DuplicateEntries, out _)) { }

@@ -291,6 +291,9 @@ internal sealed class PgLog
 
     public BlockList<DuplicateEntry> Duplicates => _duplicates;
 
+    /// <summary>What is known of the operations before the duplicates. It stays true when the log is cleared.</summary>
+    public ForgottenOperations Forgotten { get; } = new();
+
     private OperationIndex Operations => _operations ??= MakeIndex();
 
     /// <summary>Operations beyond the log with a version above <paramref name="version"/>, in order.</summary>
@@ -347,6 +350,7 @@ internal sealed class PgLog
     public bool CopyTo(PgLog other, uint seed, int hashBits)
     {
         bool isAll = true;
+        other.Forgotten.Include(Forgotten);
         foreach (DuplicateEntry duplicate in _duplicates)
         {
             if (PgSplit.Holds(duplicate.Hash, seed, hashBits))
@@ -386,6 +390,7 @@ internal sealed class PgLog
 
         dropped = _duplicates[0];
         _duplicates.RemoveFirst(1);
+        Forgotten.Add(dropped.Operation);
         _operations?.Remove(dropped.Operation, dropped.Version);
         return true;
     }
@@ -421,6 +426,35 @@ internal sealed class PgLog
     {
         int at = IndexAfter(version) - 1;
         return at >= 0 && _entries.VersionAt(at) == version ? _entries[at] : null;
+    }
+
+    /// <summary>The hash of the object that the entry or duplicate with a version has changed.</summary>
+    public uint HashAt(PgVersion version)
+    {
+        int at = IndexAfter(version) - 1;
+        return at >= 0 ? _entries.HashAt(at) : _duplicates.First(duplicate => duplicate.Version == version).Hash;
+    }
+
+    /// <summary>All that a copy cannot know of earlier operations if it gets only a segment of this log.</summary>
+    public ForgottenOperations ForgottenBefore(LogSegment segment)
+    {
+        PgVersion first = segment.Duplicates.Count > 0 ? segment.Duplicates[0].Version : segment.Tail;
+        var forgotten = new ForgottenOperations();
+        forgotten.Include(Forgotten);
+        foreach (DuplicateEntry duplicate in _duplicates.TakeWhile(duplicate => duplicate.Version <= first))
+        {
+            forgotten.Add(duplicate.Operation);
+        }
+
+        for (int i = 0; i < _entries.Count && _entries.VersionAt(i) <= first; i++)
+        {
+            if (_entries.OperationAt(i) is { Sequence: not 0 } operation)
+            {
+                forgotten.Add(operation);
+            }
+        }
+
+        return forgotten;
     }
 
     /// <summary>The operation of the entry with a version, if there is one.</summary>

@@ -163,6 +163,11 @@ internal sealed class Activation
             body.WriteVersion(_state.Log.NewestUpTo(peer.Info.LastUpdate, _state.Info.LogTail));
         }
 
+        if (reset && _state.Map.Level >= FormatLevel.LateRepetitions)
+        {
+            _state.Log.ForgottenBefore(segment).Encode(body);
+        }
+
         _host.Send(peer.Osd, OsdMessageType.Activate, body);
     }
 

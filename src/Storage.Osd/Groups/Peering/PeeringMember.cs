@@ -149,6 +149,11 @@ internal sealed class PeeringMember(
         LogSegment segment = LogSegment.Decode(ref reader);
         int shard = state.Layout is null ? PgInfo.NoShard : reader.ReadShard();
         PgVersion? common = state.Layout is not null && reset ? reader.ReadPgVersion() : null;
+        if (reset && reader.Remaining > 0)
+        {
+            state.Log.Forgotten.Include(ref reader);
+        }
+
         bool merged = true;
         if (state.IsReplicaActive)
         {
