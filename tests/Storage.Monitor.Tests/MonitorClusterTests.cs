@@ -380,6 +380,31 @@ public sealed partial class MonitorClusterTests : IDisposable
     }
 
     [Fact]
+    public void ARequestWithAUsedNameIsNoRepetitionIfItsContentOrSenderDiffers()
+    {
+        var id = new Guid(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11);
+        Principal auditor = NewAuditor();
+
+        Create("first", Principal.Anybody);
+        Create("second", Principal.Anybody);
+
+        Assert.Equal(["first", "second"], Leader()!.Daemon!.Map!.Pools.Select(pool => pool.Name).Order());
+        Assert.Equal(
+            RefusalReason.NotPermitted,
+            Assert.Throws<RefusedException>(() => Create("first", auditor)).Reason
+        );
+
+        void Create(string pool, Principal sender)
+        {
+            var request = new AdminRequest("PoolCreate", new PoolCreateRequest { Name = pool }.ToByteArray(), id);
+            _loop.Run(
+                () => Leader()!.Daemon!.HandleAdminAsync(request, sender, CancellationToken.None).AsTask(),
+                TimeSpan.FromSeconds(10)
+            );
+        }
+    }
+
+    [Fact]
     public void WhoMayOnlyReadChangesNothingThroughAnyMonitor()
     {
         Principal auditor = NewAuditor();

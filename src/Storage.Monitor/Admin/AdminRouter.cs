@@ -55,7 +55,10 @@ internal sealed class AdminRouter(
         }
 
         call.Id = ++_nextCall;
-        call.RequestId = call.ClientId ?? new RequestId(_origin, call.Id);
+        call.RequestId =
+            call.ClientId is not { } name ? new RequestId(_origin, call.Id)
+            : context.Map?.Level < Cluster.FormatLevel.LateRepetitions ? name
+            : name.For(call.Principal.Name, call.Method, call.Body.Span);
         _calls[call.Id] = call;
         Route(call);
     }

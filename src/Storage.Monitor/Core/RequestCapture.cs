@@ -1,4 +1,6 @@
 using System.Buffers.Binary;
+using System.Security.Cryptography;
+using System.Text;
 
 namespace Storage.Monitor.Core;
 
@@ -21,6 +23,20 @@ public readonly record struct RequestId(ulong Origin, ulong Number)
                 BinaryPrimitives.ReadUInt64LittleEndian(bytes),
                 BinaryPrimitives.ReadUInt64LittleEndian(bytes[8..])
             );
+    }
+
+    /// <summary>The id of one request under this name. A name that is used again by another sender, or with other
+    /// content, must not get the first request's answer in place of being carried out.</summary>
+    internal RequestId For(string sender, string method, ReadOnlySpan<byte> body)
+    {
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        hash.AppendData(Encoding.UTF8.GetBytes($"{Origin:x16}{Number:x16} {method} {sender}\n"));
+        hash.AppendData(body);
+        byte[] sum = hash.GetHashAndReset();
+        return new RequestId(
+            BinaryPrimitives.ReadUInt64LittleEndian(sum),
+            BinaryPrimitives.ReadUInt64LittleEndian(sum.AsSpan(8))
+        );
     }
 }
 
