@@ -17,13 +17,14 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
     private const int GrownSize = 20 << 20;
     private const int Piece = 1 << 20;
 
-    [FactWith("aws", "nbdcopy", "python:boto3")]
-    public Task ThatOfTheLastReleaseOpensWholeAndTakesWrites() => OpensWholeAndTakesWritesAsync(5);
+    [FactWith("aws", "nbdcopy", "nfs-cp", "python:boto3")]
+    public Task ThatOfTheLastReleaseOpensWholeAndTakesWrites() => OpensWholeAndTakesWritesAsync(6);
 
     [TheoryWith("aws", "nbdcopy", "python:boto3")]
     [Trait("Length", "long")]
     [InlineData(1)]
     [InlineData(4)]
+    [InlineData(5)]
     public Task ThatOfOlderReleasesOpensWholeAndTakesWrites(int level) => OpensWholeAndTakesWritesAsync(level);
 
     private async Task OpensWholeAndTakesWritesAsync(int level)
@@ -68,6 +69,10 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
         }
 
         await FinishesTheUpgradeAsync(own, level);
+        if (level > 1)
+        {
+            await FeaturesAsync("check", own, level); // finishing has rewritten or copied some of the records
+        }
     }
 
     // Clones, groups, trash, encryption, backups, streams of changes; versions, locks, replication, IAM; codes, tiers.

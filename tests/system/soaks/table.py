@@ -133,10 +133,10 @@ def soaks(seed: int) -> list[Soak]:
         ),
         Soak(
             "upgrade",
-            "[1.4|1.3]",
+            "[1.5|1.4|1.3]",
             "Upgrades a release daemon by daemon, and takes it back.",
-            [Run(8, [release], label=release) for release in ("1.3", "1.4")],
-            [history(), BOTO3, *QEMU_IO, *debian("nbdcopy:libnbd-bin"), disk(4)],
+            [Run(8, [release], label=release) for release in ("1.3", "1.4", "1.5")],
+            [history(), BOTO3, *QEMU_IO, *debian("nbdcopy:libnbd-bin", "nfs-cp:libnfs-utils"), disk(4)],
         ),
         Soak(
             "library", "", "Checks that the library has every public member of the last release.", [Run(3)], [history()]
