@@ -30,6 +30,9 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     /// <summary>Is asked for <see cref="GatewayReport.DroppedClients"/> before each report.</summary>
     public Func<string> DroppedClients { get; set; } = static () => "";
 
+    /// <summary>Is asked for <see cref="GatewayReport.FailingChores"/> before each report.</summary>
+    public Func<IEnumerable<string>> FailingChores { get; set; } = static () => [];
+
     private bool IsExpected =>
         client.Map is { } map && GatewayRecord.Find(map, _report.Name) is { State: not GatewayState.Stopped };
 
@@ -90,7 +93,8 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
         }
 
         _body.Clear();
-        (_report with { DroppedClients = DroppedClients() }).Encode(_body);
+        string chores = string.Join("; ", FailingChores());
+        (_report with { DroppedClients = DroppedClients(), FailingChores = chores }).Encode(_body);
         link.SendAsPing(MessageType.GatewayReport, _body.WrittenSpan);
         if (hasBadLinks && level >= FormatLevel.SickDisks)
         {

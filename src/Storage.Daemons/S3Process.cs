@@ -93,7 +93,9 @@ public sealed class S3Process(
             ? null
             : FaultSocket.TryStart(context, _session.Thread, _session.Faults!, faultFolder);
         _registration = await GatewayRegistration
-            .StartAsync(context, _session, "s3", options.Listen)
+            .StartAsync(context, _session, "s3", options.Listen, (_, beacon) =>
+                beacon.FailingChores = () => [.. gateway.FailingChores, .. _api.FailingChores]
+            )
             .ConfigureAwait(false);
         context.Log.LogInformation("{Daemon} listens on {Address}", context.Name, options.Listen);
     }

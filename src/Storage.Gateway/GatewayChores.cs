@@ -1,21 +1,27 @@
 using Storage.Block;
-using Storage.Invariants;
 using Storage.Reactor;
 using Storage.Volumes;
 
 namespace Storage.Gateway;
 
 /// <summary>What a gateway does beside serving clients: it takes up the volumes of its last run, writes usage to the
-/// ledgers, and tidies up for the whole cluster. Used on the core's loop; the chores end with that loop.</summary>
+/// ledgers, and tidies up for the whole cluster. Used on the core's loop; the chores end with
+/// <see cref="FinishAsync"/>.</summary>
 /// <param name="core">The gateway.</param>
 /// <param name="inform">Takes a line for the log about something that was done.</param>
+[System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "Its source has no timer.")]
 public sealed class GatewayChores(GatewayCore core, Action<string> inform)
 {
+    private const string Metering = "the writing of usage";
     private static readonly TimeSpan s_betweenLedgers = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_betweenTidying = TimeSpan.FromHours(1);
     private static readonly TimeSpan s_lastLedger = TimeSpan.FromSeconds(1);
 
-    private bool _ledgerFails;
+    private readonly ChoreRunner _chores = new(core.Store.Time, (line, _) => core.Options.Warn(line));
+    private readonly CancellationTokenSource _ending = new();
+
+    /// <inheritdoc cref="ChoreRunner.Failing"/>
+    public IReadOnlyList<string> Failing => _chores.Failing;
 
     private TimeProvider Time => core.Store.Time;
 
@@ -23,15 +29,18 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
     public void Start()
     {
         ResumeAsync().Watch();
-        MeterAsync().Watch();
+        StartMetering();
         if (core.Options.ClientIdentity is null)
         {
-            TidyAsync().Watch();
+            // Every gateway does this. A volume that another one is just removing is left to that one.
+            _chores.RepeatAsync("the emptying of the trash", s_betweenTidying, PurgeAsync, _ending.Token).Watch();
+            _chores.RepeatAsync("the making of object maps", s_betweenTidying, MapAsync, _ending.Token).Watch();
         }
     }
 
     /// <summary>Starts only the writing of usage, for a process that serves volumes to its own machine.</summary>
-    public void StartMetering() => MeterAsync().Watch();
+    public void StartMetering() =>
+        _chores.RepeatAsync(Metering, s_betweenLedgers, () => WriteUsageAsync(s_betweenLedgers), _ending.Token).Watch();
 
     /// <summary>After <see cref="GatewayCore.Stop"/> and the end of all connections: waits for the volumes to close,
     /// and writes the last usage.</summary>
@@ -51,7 +60,10 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
             );
         }
 
-        await WriteUsageAsync(s_lastLedger);
+#pragma warning disable CA1849 // CancelAsync would leave the loop
+        _ending.Cancel();
+#pragma warning restore CA1849
+        await _chores.TryAsync(Metering, CancellationToken.None, () => WriteUsageAsync(s_lastLedger));
     }
 
     private async Task ResumeAsync()
@@ -70,64 +82,34 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
         }
     }
 
-    private async Task MeterAsync()
+    private Task WriteUsageAsync(TimeSpan patience) => core.Meters.WriteUsageAsync().WaitAsync(patience, Time);
+
+    private Task PurgeAsync() =>
+        TidyAsync(async skip =>
+        {
+            foreach (TrashedVolume volume in await core.Store.Trash.PurgeExpiredAsync(skip))
+            {
+                inform($"volume {volume.Name} has expired in the trash and is gone");
+            }
+        });
+
+    private Task MapAsync() =>
+        TidyAsync(async skip =>
+        {
+            foreach (VolumeName volume in await core.Store.Maps.CompleteMapsAsync(skip))
+            {
+                inform($"volume {volume} has an object map now");
+            }
+        });
+
+    // The store goes on after a volume that fails. The round has failed all the same.
+    private static async Task TidyAsync(Func<Action<string>, Task> tidy)
     {
-        while (true)
+        List<string> skipped = [];
+        await tidy(skipped.Add);
+        if (skipped.Count > 0)
         {
-            await Task.Delay(s_betweenLedgers, Time);
-            await WriteUsageAsync(s_betweenLedgers);
+            throw new IOException(string.Join("; ", skipped));
         }
-    }
-
-    private async Task WriteUsageAsync(TimeSpan patience)
-    {
-        try
-        {
-            await core.Meters.WriteUsageAsync().WaitAsync(patience, Time);
-            _ledgerFails = false;
-        }
-#pragma warning disable CA1031 // logged: guests are served, and the next turn tries again
-        catch (Exception e) when (e is not (InvariantException or ObjectDisposedException))
-#pragma warning restore CA1031
-        {
-            if (!_ledgerFails)
-            {
-                _ledgerFails = true;
-                core.Options.Warn($"usage was not written: {e.Message}");
-            }
-        }
-    }
-
-    // Every gateway does this. A volume that another one is just removing is left to that one.
-    private async Task TidyAsync()
-    {
-        while (true)
-        {
-            await Task.Delay(s_betweenTidying, Time);
-            try
-            {
-                foreach (TrashedVolume volume in await core.Store.Trash.PurgeExpiredAsync(Warn))
-                {
-                    inform($"volume {volume.Name} has expired in the trash and is gone");
-                }
-
-                foreach (VolumeName volume in await core.Store.Maps.CompleteMapsAsync(Warn))
-                {
-                    inform($"volume {volume} has an object map now");
-                }
-            }
-            catch (Exception e) when (e is ObjectDisposedException or OperationCanceledException)
-            {
-                return; // the gateway ends
-            }
-#pragma warning disable CA1031 // logged: it is tried again in an hour
-            catch (Exception e)
-#pragma warning restore CA1031
-            {
-                Warn(e.Message);
-            }
-        }
-
-        void Warn(string reason) => core.Options.Warn($"volumes were not tidied up: {reason}");
     }
 }

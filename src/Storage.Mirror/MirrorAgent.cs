@@ -1,11 +1,12 @@
 using Storage.Block;
+using Storage.Reactor;
 
 namespace Storage.Mirror;
 
 /// <summary>Does a site's mirroring: asks its peers, takes moments, and fetches theirs. One runs for each cluster; two
 /// at a time do no harm.</summary>
 /// <param name="site">The cluster.</param>
-/// <param name="describe">Says in a line why something has failed that will be tried again.</param>
+/// <param name="describe">Logs, and says in a line, why something has failed that will be tried again.</param>
 public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describe)
 {
     private const int MostAtOnce = 4;
@@ -16,6 +17,7 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
     private readonly SortedDictionary<string, Job> _jobs = new(StringComparer.Ordinal);
     private readonly Dictionary<Guid, SiteState?> _heard = [];
     private readonly Dictionary<Guid, TimeSpan> _linkFreeAt = [];
+    private readonly ChoreRunner _chores = new(site.Time, static (_, _) => { }) { Describe = describe };
     private readonly Places _local = new(MostAtOnce);
     private readonly Places _fetching = new(MostAtOnce);
     private readonly long _began = site.Time.GetTimestamp();
@@ -41,7 +43,10 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
 
     /// <summary>What has failed more than once in a row, by mirror, peer or pool.</summary>
     public IEnumerable<(string Name, string Problem)> Problems =>
-        _jobs.Where(job => job.Value.Failures > 1).Select(job => (job.Key, job.Value.Problem!));
+        from name in _jobs.Keys
+        let failures = _chores.FailuresOf(name)
+        where failures.Count > 1
+        select (name, failures.Reason);
 
     /// <summary>Whether the records were read, and each peer has answered or has failed to.</summary>
     public bool HasAskedAllPeers => _hasRecords && _peers.Values.All(peer => _heard.ContainsKey(peer.Site.Fsid));
@@ -63,22 +68,18 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
     /// <summary>Ends with the cancellation.</summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
-        try
+        await _chores.RepeatAsync("mirroring", site.Times.Poll, PollAsync, cancellation, beginsAtOnce: true);
+        await Task.WhenAll(_jobs.Values.Select(job => job.Task));
+
+        Task PollAsync()
         {
-            while (true)
-            {
-                Start(
-                    "the records",
-                    Work.Ask,
-                    () => LookAsync(cancellation),
-                    TimeSpan.FromMilliseconds(2 * _mirrors.Count)
-                );
-                await Task.Delay(site.Times.Poll, site.Time, cancellation);
-            }
-        }
-        finally
-        {
-            await Task.WhenAll(_jobs.Values.Select(job => job.Task));
+            Start(
+                "the records",
+                Work.Ask,
+                () => LookAsync(cancellation),
+                TimeSpan.FromMilliseconds(2 * _mirrors.Count)
+            );
+            return Task.CompletedTask;
         }
     }
 
@@ -151,6 +152,7 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
         )
         {
             _jobs.Remove(idle);
+            _chores.Forget(idle);
         }
 
         await TellProblemsAsync(cancellation);
@@ -274,20 +276,13 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
         }
 
         job.Task = TryAsync();
+        job.Task.Watch();
 
         async Task TryAsync()
         {
-            try
-            {
-                await (kind == Work.Ask ? work() : (kind == Work.Fetch ? _fetching : _local).RunAsync(work));
-                job.Failures = 0;
-            }
-            catch (Exception e)
-            {
-                (job.Problem, job.Failures) = (describe(e), Math.Min(job.Failures + 1, 10));
-            }
-
-            job.NotBefore = Now + rest + (site.Times.Poll * job.Failures);
+            Places? places = kind == Work.Ask ? null : (kind == Work.Fetch ? _fetching : _local);
+            await _chores.TryAsync(name, CancellationToken.None, () => places?.RunAsync(work) ?? work());
+            job.NotBefore = Now + rest + (site.Times.Poll * Math.Min(_chores.FailuresOf(name).Count, 10));
         }
     }
 
@@ -298,9 +293,5 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
         public TimeSpan WantedAt { get; set; }
 
         public TimeSpan NotBefore { get; set; }
-
-        public int Failures { get; set; }
-
-        public string? Problem { get; set; }
     }
 }

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Storage.Client;
+using Storage.Reactor;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -12,7 +13,7 @@ using Storage.S3.Replication;
 namespace Storage.S3;
 
 /// <summary>Creates and runs a gateway's work on buckets that no client waits for.</summary>
-internal sealed class BackgroundWork
+internal sealed partial class BackgroundWork
 {
     private readonly ObjectStack _stack;
     private readonly LifecycleRunner _lifecycle;
@@ -25,6 +26,7 @@ internal sealed class BackgroundWork
         (Pool pool, TimeProvider time) = (stack.IndexPool.For(DataUsage.Background), stack.Time);
         ObjectData data = stack.Data.Cold;
         _stack = stack;
+        Chores = new ChoreRunner(time, (line, failure) => LogFailed(logger, line, failure));
         var mover = new StorageClassMover(stack.Index, data, time);
         _lifecycle = new LifecycleRunner(
             pool,
@@ -41,10 +43,17 @@ internal sealed class BackgroundWork
             new InventoryWriter(pool, stack.Buckets, callers, stack.Put.StoreReportAsync, time),
             new SizeMeter(pool, time),
         ];
-        _rounds = new BucketRounds(pool, stack.Options, time, logger);
-        _counts = new PendingCounts(pool, time, logger);
-        Meter = new RequestMeter(pool, time, logger);
-        Garbage = new GarbageCollector(pool, stack.Data.Pool.For(DataUsage.Background), stack.Options, time, logger)
+        _rounds = new BucketRounds(pool, stack.Options, time, Chores);
+        _counts = new PendingCounts(pool, time, Chores, logger);
+        Meter = new RequestMeter(pool, time, Chores);
+        Garbage = new GarbageCollector(
+            pool,
+            stack.Data.Pool.For(DataUsage.Background),
+            stack.Options,
+            time,
+            Chores,
+            logger
+        )
         {
             Changed = stack.Index.ChangedShards,
         };
@@ -63,10 +72,13 @@ internal sealed class BackgroundWork
             ),
             new RemoteReplicas(new RemoteStores(pool), data, stack.Secret, time),
             time,
+            Chores,
             logger
         );
         stack.Index.Logged = Replicator.Wake;
     }
+
+    internal ChoreRunner Chores { get; }
 
     internal RequestMeter Meter { get; }
 
@@ -94,4 +106,7 @@ internal sealed class BackgroundWork
         await _rounds.RunOnceAsync(_reports, cancellation);
         await Meter.WriteAsync(cancellation);
     }
+
+    [LoggerMessage(2, LogLevel.Warning, "{Line}")]
+    private static partial void LogFailed(ILogger logger, string line, Exception error);
 }

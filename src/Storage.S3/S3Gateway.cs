@@ -88,6 +88,9 @@ public sealed partial class S3Gateway
         _release = new MemoryRelease(Memory, time, Release);
     }
 
+    /// <inheritdoc cref="Reactor.ChoreRunner.Failing"/>
+    public IReadOnlyList<string> FailingChores => _background.Chores.Failing;
+
     internal MemoryBudget Memory => _stack.Data.Memory;
 
     /// <summary>The actions of IAM, STS and SNS that it serves, as policies name them.</summary>
@@ -109,7 +112,7 @@ public sealed partial class S3Gateway
     /// <param name="cancellation">Ends it.</param>
     /// <returns>Ends with the cancellation.</returns>
     public Task CollectGarbageAsync(CancellationToken cancellation) =>
-        Task.WhenAll(_background.RunAsync(cancellation), _sns.RunAsync(cancellation));
+        Task.WhenAll(_background.RunAsync(cancellation), _sns.RunAsync(_background.Chores, cancellation));
 
     /// <summary>Copies what replication rules of a bucket want copied and was not yet.</summary>
     /// <param name="bucket">Its name.</param>

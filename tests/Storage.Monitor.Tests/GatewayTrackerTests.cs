@@ -255,6 +255,25 @@ public sealed class GatewayTrackerTests
     }
 
     [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void FailingChoresAreToldOnlyWhileTheGatewayReportsThem(bool hasPortals)
+    {
+        GatewayReport quiet = hasPortals ? WithPortals(1) : s_nbd;
+        GatewayReport failing = quiet with { FailingChores = new string('x', 400) };
+        var writer = new WireWriter();
+        (failing with { FailingChores = new string('x', 5000) }).Encode(writer);
+        Assert.Equal(failing, GatewayReport.Decode(writer.WrittenSpan));
+
+        Assert.Null(Send(failing));
+        _core.Pass(1);
+        Assert.Equal([$"{quiet.Name}: {failing.FailingChores}"], _core.Leader.Gateways.ListFailingChores());
+        Assert.Empty(_core.Leader.Gateways.ListDroppedClients());
+        Assert.Null(Send(quiet));
+        Assert.Empty(_core.Leader.Gateways.ListFailingChores());
+    }
+
+    [Theory]
     [InlineData("")]
     [InlineData("a client")]
     public void DamagedReportsAreRefusedOrHarmless(string dropped)

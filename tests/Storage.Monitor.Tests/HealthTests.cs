@@ -45,6 +45,7 @@ public sealed class HealthTests
             { "HOST_LOSS_NO_ROOM", "would be 96 % full" },
             { "NOTIFY_FAILING", "receiver ops: it answers 404" },
             { "LOGIN_PROVIDER_FAILING", "provider corp: it does not answer" },
+            { "CHORE_FAILING", "nbd.a:10809: the census has failed" },
             { "JOB_FAILED", "job 1-a: no room" },
             { "PROTECTION_LAPSED", "volume vm1: it gets no backups" },
             { "SCHEDULE_MISSED", "schedule nightly was due" },
@@ -352,6 +353,12 @@ public sealed class HealthTests
                 _quorum = _quorum with
                 {
                     LoginProviders = new(Logins.ProviderHealth.None.Problems.Add("corp", "it does not answer")),
+                };
+                break;
+            case "CHORE_FAILING":
+                _quorum = _quorum with
+                {
+                    Jobs = JobHealth.None with { Chores = ["nbd.a:10809: the census has failed"] },
                 };
                 break;
             case "JOB_FAILED":

@@ -52,7 +52,7 @@ public sealed class BucketCounterTests : IAsyncLifetime
             new S3Quota(130, null),
             default
         );
-        await new WorkListSweep(_index, TimeProvider.System, NullLogger.Instance).SweepAsync(removes: true, default);
+        await new WorkListSweep(_index, TimeProvider.System, IndexSteps.Chores).SweepAsync(removes: true, default);
 
         int pages = 0;
         var watched = new WatchedClient(_world.Cluster);
@@ -228,7 +228,7 @@ public sealed class BucketCounterTests : IAsyncLifetime
         }
 
         var watched = new WatchedClient(_world.Cluster);
-        var sweep = new WorkListSweep(IndexSteps.IndexOf(watched), TimeProvider.System, NullLogger.Instance);
+        var sweep = new WorkListSweep(IndexSteps.IndexOf(watched), TimeProvider.System, IndexSteps.Chores);
         for (int days = 0; days <= 40; days += 10)
         {
             await sweep.SweepAsync(removes: true, default);
@@ -248,7 +248,7 @@ public sealed class BucketCounterTests : IAsyncLifetime
     [Fact]
     public async Task ABucketThatAnOlderCommandMakesAfterTheUpgradeIsFoundAndCounted()
     {
-        var sweep = new WorkListSweep(_index, TimeProvider.System, NullLogger.Instance);
+        var sweep = new WorkListSweep(_index, TimeProvider.System, IndexSteps.Chores);
         await sweep.SweepAsync(removes: true, default);
         _world.Cluster.SetLevel(FormatLevel.Receipts);
         await FillAsync();
@@ -285,7 +285,12 @@ public sealed class BucketCounterTests : IAsyncLifetime
         new(client ?? _world.Cluster, TimeProvider.System, NullLogger.Instance);
 
     private ValueTask CountPendingAsync() =>
-        new PendingCounts(_index, new TestClock(TimeSpan.FromHours(1), 1), NullLogger.Instance).RunOnceAsync(default);
+        new PendingCounts(
+            _index,
+            new TestClock(TimeSpan.FromHours(1), 1),
+            IndexSteps.Chores,
+            NullLogger.Instance
+        ).RunOnceAsync(default);
 
     // Six objects of 10 bytes, and a part of 9.
     private async Task<CompleteMultipartUploadRequest> FillAsync()

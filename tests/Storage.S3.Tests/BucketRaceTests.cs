@@ -206,6 +206,7 @@ public sealed class BucketRaceTests
                 new Pool(client, options.DataPool),
                 options,
                 time,
+                IndexSteps.Chores,
                 NullLogger.Instance
             );
 

@@ -83,6 +83,7 @@ public sealed class IndexRaceTests
             await new PendingCounts(
                 index,
                 order.Time,
+                IndexSteps.Chores,
                 Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance
             ).RunOnceAsync(default);
             BucketRecord bucket = await index.RecordAsync(Bucket);

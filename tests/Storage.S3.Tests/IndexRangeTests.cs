@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Text;
-using Microsoft.Extensions.Logging.Abstractions;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Objects;
@@ -141,7 +140,7 @@ public sealed class IndexRangeTests : IAsyncLifetime
         string[] keys = [.. Enumerable.Range(0, 600).Select(i => $"{i:d4}")];
         BucketRecord bucket = await FillAsync(keys);
         Assert.InRange(bucket.Layout.Ranges.Length, 19, 60);
-        await new WorkListSweep(_index, TimeProvider.System, NullLogger.Instance).SweepAsync(removes: true, default);
+        await new WorkListSweep(_index, TimeProvider.System, IndexSteps.Chores).SweepAsync(removes: true, default);
         foreach (string key in keys[..^2])
         {
             await _changes.RemoveAsync(bucket, key);

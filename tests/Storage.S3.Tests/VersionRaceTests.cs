@@ -213,6 +213,7 @@ public sealed class VersionRaceTests
                 new Pool(client, options.DataPool),
                 options,
                 time,
+                IndexSteps.Chores,
                 Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance
             );
 

@@ -101,7 +101,7 @@ public sealed class WorkListTests : IAsyncLifetime
     [Fact]
     public async Task AnEntryGoesOnlyAfterTwoSweepsHaveFoundNoWorkForIt()
     {
-        var sweep = new WorkListSweep(Index, TimeProvider.System, NullLogger.Instance);
+        var sweep = new WorkListSweep(Index, TimeProvider.System, IndexSteps.Chores);
         var lists = new WorkLists(Index);
         await _client.SetReplicationAsync(Source, ("", Target));
         await _client.DeleteBucketReplicationAsync(
@@ -140,6 +140,7 @@ public sealed class WorkListTests : IAsyncLifetime
             Pool.OfData(watched, options),
             options,
             TimeProvider.System,
+            IndexSteps.Chores,
             NullLogger.Instance
         )
         {
@@ -184,7 +185,7 @@ public sealed class WorkListTests : IAsyncLifetime
             await UntilAsync(async () => await new WorkLists(Index).ListAsync("garbage", default).AnyAsync());
         }
 
-        var sweep = new WorkListSweep(Index, TimeProvider.System, NullLogger.Instance);
+        var sweep = new WorkListSweep(Index, TimeProvider.System, IndexSteps.Chores);
         await sweep.SweepAsync(removes: true, default);
         await sweep.SweepAsync(removes: true, default);
 
@@ -196,6 +197,7 @@ public sealed class WorkListTests : IAsyncLifetime
             Pool.OfData(watched, _world.Options),
             _world.Options,
             new TestClock(TimeSpan.FromMinutes(isFull ? 15 : 60), 300),
+            IndexSteps.Chores,
             NullLogger.Instance
         );
         using var end = new CancellationTokenSource();
@@ -210,7 +212,7 @@ public sealed class WorkListTests : IAsyncLifetime
             return !await new WorkLists(Index).ListAsync("garbage", default).AnyAsync();
         });
         await end.CancelAsync();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running);
+        await running;
         Assert.Empty(_world.Cluster.Names(data));
         Assert.Equal(0, watched.Listings);
     }

@@ -69,6 +69,17 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode ChoreFailing { get; } =
+        s_gateways.Warning(
+            "CHORE_FAILING",
+            "Periodic work of a gateway or the leading monitor has kept failing for at least five minutes.",
+            """
+            Such work empties the trash, collects the garbage of buckets, applies their lifecycle rules, and records
+            usage. The warning names the daemon, the work and the last error, and the daemon's log has the details.
+            Remove the cause. The daemon tries again by itself, within an hour at most, and the warning then ends.
+            """
+        );
+
     public static HealthCode JobFailed { get; } =
         s_gateways.Warning(
             "JOB_FAILED",

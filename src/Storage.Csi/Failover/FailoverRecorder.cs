@@ -41,16 +41,22 @@ internal sealed class FailoverRecorder(KubernetesApi api, TimeProvider time, ILo
             ? PostAsync(about, "FailoverSkipped", $"No failover, because {reason}.", cancellation)
             : Task.CompletedTask;
 
-    /// <summary>Counts a failure of a step that will be tried again, and logs it unless it is a repeat.</summary>
-    public void Failed(string step, Exception failure)
+    /// <summary>Counts a failure, and returns its reason.</summary>
+    public string CountFailure(Exception failure)
     {
         Interlocked.Increment(ref _errors);
-        string reason = failure switch
+        return failure switch
         {
             OperationCanceledException => "it took too long",
             HttpRequestException { InnerException: { } cause } => cause.Message,
             _ => Failures.Describe(failure) ?? failure.Message,
         };
+    }
+
+    /// <summary>Counts a failure of a step that will be tried again, and logs it unless it is a repeat.</summary>
+    public void Failed(string step, Exception failure)
+    {
+        string reason = CountFailure(failure);
         if (IsNews(step, reason))
         {
             log.LogWarning("failover cannot {Step}: {Reason}", step, reason);

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Storage.Reactor;
 using Storage.Reactor.Metrics;
 
 namespace Storage.Csi.Failover;
@@ -17,6 +18,7 @@ internal sealed class FailoverWatcher : IAsyncDisposable
     private readonly NodeTable _nodes;
     private readonly FailoverRecorder _recorder;
     private readonly NodeFailover _failover;
+    private readonly ChoreRunner _chores;
     private readonly TimeProvider _time;
     private readonly long _began;
     private readonly CancellationTokenSource _stop = new();
@@ -24,6 +26,10 @@ internal sealed class FailoverWatcher : IAsyncDisposable
     // The last attempt for each node that needs work. Its result is the time of the next one.
     private readonly Dictionary<(ObjectReference Node, string? Outage, NodeVerdict), Task<TimeSpan>> _attempts = [];
     private readonly Task _running;
+
+    // Where the next round goes on with the changes of the nodes; null to list them all.
+    private string? _version;
+    private bool _hasFailed;
 
     /// <summary>Starts to watch, until it is disposed of.</summary>
     /// <exception cref="OperatorException">The credentials cannot be read.</exception>
@@ -35,7 +41,19 @@ internal sealed class FailoverWatcher : IAsyncDisposable
         _recorder = new FailoverRecorder(_api, time, log);
         _failover = new NodeFailover(_api, fence, _recorder, time);
         (_time, _began) = (time, time.GetTimestamp());
-        _running = Task.Run(() => RunAsync(_stop.Token));
+        _chores = new ChoreRunner(time, (line, _) => log.LogWarning("{Line}", line))
+        {
+            Describe = _recorder.CountFailure,
+        };
+        _running = Task.Run(() =>
+            _chores.RepeatAsync(
+                "the watch of the nodes",
+                () => _hasFailed ? s_retry : TimeSpan.Zero,
+                () => FollowAsync(_stop.Token),
+                _stop.Token,
+                beginsAtOnce: true
+            )
+        );
     }
 
     private TimeSpan Now => _time.GetElapsedTime(_began);
@@ -51,34 +69,21 @@ internal sealed class FailoverWatcher : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync();
-        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _running;
         await ((Task)Task.WhenAll(_attempts.Values)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _connection.Dispose();
         _stop.Dispose();
     }
 
-    private async Task RunAsync(CancellationToken stop)
+    private async Task FollowAsync(CancellationToken stop)
     {
-        string? version = null;
-        while (true)
-        {
-            Task pause = Task.Delay(s_shortestRound, _time, stop);
-            try
-            {
-                NodeChanges changes = await _api.FollowNodesAsync(version, stop);
-                version = changes.Version;
-                _nodes.Apply(changes, Now);
-                StartAttempts(stop);
-            }
-            catch (Exception e) when (!stop.IsCancellationRequested)
-            {
-                _recorder.Failed("follow the nodes", e);
-                version = null;
-                pause = Task.Delay(s_retry, _time, stop);
-            }
-
-            await pause;
-        }
+        Task pause = Task.Delay(s_shortestRound, _time, stop);
+        (string? since, _version, _hasFailed) = (_version, null, true);
+        NodeChanges changes = await _api.FollowNodesAsync(since, stop);
+        _nodes.Apply(changes, Now);
+        StartAttempts(stop);
+        (_version, _hasFailed) = (changes.Version, false);
+        await pause;
     }
 
     private void StartAttempts(CancellationToken stop)
@@ -104,7 +109,10 @@ internal sealed class FailoverWatcher : IAsyncDisposable
     private async Task<TimeSpan> AttemptAsync(KubernetesNode node, NodeVerdict verdict, CancellationToken stop)
     {
         bool isSettled = false;
-        try
+        await _chores.TryAsync($"the failover of {node.Id}", stop, WorkAsync);
+        return Now + (isSettled ? s_recheck : s_retry);
+
+        async Task WorkAsync()
         {
             if (verdict == NodeVerdict.Hold)
             {
@@ -118,11 +126,5 @@ internal sealed class FailoverWatcher : IAsyncDisposable
                         : await _failover.RestartPodsAsync(node, stop);
             }
         }
-        catch (Exception e) when (!stop.IsCancellationRequested)
-        {
-            _recorder.Failed($"free {node.Id}", e);
-        }
-
-        return Now + (isSettled ? s_recheck : s_retry);
     }
 }

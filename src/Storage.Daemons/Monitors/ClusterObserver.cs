@@ -14,6 +14,7 @@ using Storage.Monitor;
 using Storage.Monitor.Admin;
 using Storage.Monitor.Status;
 using Storage.Observability;
+using Storage.Reactor;
 using Storage.Reactor.Files;
 using Storage.Rpc.Admin;
 using Storage.Services;
@@ -76,6 +77,22 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     /// <summary>The logins through providers at this monitor.</summary>
     public PersonLogins People => field ??= new(new MonitorLoginHost(this, daemon), TimeProvider.System);
 
+    // None of this is worth a monitor's life. Calls fail as a matter of course while there is no quorum.
+    internal ChoreRunner Chores =>
+        field ??= new(TimeProvider.System, (line, failure) =>
+            context.Log.Log(
+                failure is RpcException or OperationCanceledException
+                    ? Microsoft.Extensions.Logging.LogLevel.Debug
+                    : Microsoft.Extensions.Logging.LogLevel.Warning,
+                Failures.Describe(failure) is null ? failure : null,
+                "{Line}",
+                line
+            )
+        )
+        {
+            Describe = failure => Failures.Describe(failure) ?? failure.Message,
+        };
+
     internal ScrapeTargets Targets { get; } = new();
 
     /// <summary>How to reach the cluster from here.</summary>
@@ -93,8 +110,10 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         daemon.TestSender = _courier = new Courier(this, daemon);
         daemon.LoginTest = People.Clients.TestAsync;
         _chores = Task.WhenAll(
-            RepeatAsync("the history", s_look, LookAsync, Load),
-            RepeatAsync("the history's file", TimeSpan.FromMinutes(10), _ => Task.Run(Save, CancellationToken.None)),
+            KeepHistoryAsync(),
+            RepeatAsync("the saving of the history", TimeSpan.FromMinutes(10), _ =>
+                Task.Run(Save, CancellationToken.None)
+            ),
             RepeatAsync("the census", s_look, CountAsync),
             RepeatAsync("the list of uncounted buckets", TimeSpan.FromMinutes(1), PollUncountedAsync),
             RepeatAsync("the health of jobs and schedules", TimeSpan.FromSeconds(20), PollJobsAsync),
@@ -191,7 +210,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         await _chores;
         await People.Idle;
         await (_courier?.DisposeAsync() ?? default);
-        await TryAsync("the history's file", _ => Task.Run(Save, CancellationToken.None));
+        await Chores.TryAsync("the saving of the history", CancellationToken.None, () => Task.Run(Save));
         if (_client is { IsCompletedSuccessfully: true } open)
         {
             await open.Result.DisposeAsync();
@@ -226,6 +245,11 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
 
     private async Task LookAsync(CancellationToken cancellation)
     {
+        lock (_lock)
+        {
+            daemon.Jobs = daemon.Jobs with { Chores = [.. Chores.Failing.Select(line => $"{context.Name}: {line}")] };
+        }
+
         if (HasLeader)
         {
             var watch = Stopwatch.StartNew();
@@ -380,43 +404,14 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         }
     }
 
-    private async Task RepeatAsync(
-        string what,
-        TimeSpan pause,
-        Func<CancellationToken, Task> work,
-        Action? first = null
-    )
+    private async Task KeepHistoryAsync()
     {
-        await TryAsync(what, cancellation => Task.Run(() => first?.Invoke(), cancellation));
-        while (!_ending.IsCancellationRequested)
-        {
-            await TryAsync(what, async cancellation =>
-            {
-                await Task.Delay(pause, cancellation);
-                await work(cancellation);
-            });
-        }
+        await Chores.TryAsync("the loading of the history", CancellationToken.None, () => Task.Run(Load));
+        await RepeatAsync("the history", s_look, LookAsync);
     }
 
-    // None of this is worth a monitor's life.
-    private async Task TryAsync(string what, Func<CancellationToken, Task> work)
-    {
-        try
-        {
-            await work(_ending.Token);
-        }
-        catch (Exception e)
-        {
-            context.Log.Log(
-                e is RpcException or OperationCanceledException
-                    ? Microsoft.Extensions.Logging.LogLevel.Debug
-                    : Microsoft.Extensions.Logging.LogLevel.Warning,
-                "{What} waits for the next try: {Reason}",
-                what,
-                Failures.Describe(e) ?? e.ToString()
-            );
-        }
-    }
+    private Task RepeatAsync(string what, TimeSpan pause, Func<CancellationToken, Task> work) =>
+        Chores.RepeatAsync(what, pause, () => work(_ending.Token), _ending.Token);
 }
 
 /// <summary>What outlives a monitor's restart. Nothing needs it.</summary>

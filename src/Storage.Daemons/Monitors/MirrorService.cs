@@ -24,6 +24,8 @@ internal sealed class MirrorService(ClusterObserver view, MonitorDaemon daemon) 
     // By then the leader has asked the peers, so a follower that takes over has nothing to make up for.
     private const int LooksUntilLeaderHasAsked = 30;
 
+    private const string Name = "mirroring";
+
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_lookForPeers = TimeSpan.FromSeconds(5);
 
@@ -38,7 +40,13 @@ internal sealed class MirrorService(ClusterObserver view, MonitorDaemon daemon) 
     private volatile bool _isUnchecked = true;
     private int _looksAsFollower;
 
-    public void Start() => _running = RunAsync();
+    public void Start() =>
+        _running = view.Chores.RepeatAsync(
+            Name,
+            () => _isUnchecked || MirrorSite.PoolIn(daemon.Map) is not null ? s_look : s_lookForPeers,
+            PollAsync,
+            _ending.Token
+        );
 
     public async Task ServeAsync(HttpContext call)
     {
@@ -110,33 +118,22 @@ internal sealed class MirrorService(ClusterObserver view, MonitorDaemon daemon) 
         await session.Thread.InvokeAsync(() => work(_links.SiteOf(session.Inner, pool, () => admin.Client)));
     }
 
-    private async Task RunAsync()
+    private Task PollAsync()
     {
-        while (!_ending.IsCancellationRequested)
+        if (daemon is { LeaderId: not 0, Map: { } map })
         {
-            try
-            {
-                bool mayHavePeers = _isUnchecked || MirrorSite.PoolIn(daemon.Map) is not null;
-                await Task.Delay(mayHavePeers ? s_look : s_lookForPeers, _ending.Token);
-                if (daemon is { LeaderId: not 0, Map: { } map })
-                {
-                    _isUnchecked &=
-                        MirrorSite.PoolIn(map) is not null
-                        && (daemon.IsLeader || ++_looksAsFollower < LooksUntilLeaderHasAsked);
-                }
-
-                daemon.Mirrors = _isUnchecked ? MirrorHealth.Unchecked : null;
-                await (
-                    daemon.IsLeader && MirrorSite.PoolIn(daemon.Map) is { } pool
-                        ? OnSiteAsync(pool, LeadAsync)
-                        : Task.CompletedTask
-                );
-            }
-            catch (Exception e)
-            {
-                daemon.Mirrors = e is OperationCanceledException ? null : new MirrorHealth([], [], [Describe(e)]);
-            }
+            _isUnchecked &=
+                MirrorSite.PoolIn(map) is not null
+                && (daemon.IsLeader || ++_looksAsFollower < LooksUntilLeaderHasAsked);
         }
+
+        daemon.Mirrors =
+            view.Chores.FailuresOf(Name) is (> 0, string reason) ? new MirrorHealth([], [], [reason])
+            : _isUnchecked ? MirrorHealth.Unchecked
+            : null;
+        return daemon.IsLeader && MirrorSite.PoolIn(daemon.Map) is { } pool
+            ? OnSiteAsync(pool, LeadAsync)
+            : Task.CompletedTask;
     }
 
     private async Task LeadAsync(MirrorSite site)

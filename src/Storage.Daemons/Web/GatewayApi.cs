@@ -76,6 +76,9 @@ internal sealed class GatewayApi : IAsyncDisposable
         _jobs = RunJobsAsync();
     }
 
+    /// <summary>What keeps failing in the search for jobs and schedules; on the loop.</summary>
+    public IReadOnlyList<string> FailingChores => _services.Runner.Failing;
+
     private bool AllowsPlain => _context.Home.Identity.AllowsPlain && _session.Inner.Map?.Security.IsEnforced != true;
 
     /// <summary>Adds the figures of calls and jobs; on the loop.</summary>

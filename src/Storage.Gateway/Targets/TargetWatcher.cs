@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Reactor;
 using Storage.Volumes;
 
@@ -239,7 +240,7 @@ internal sealed class TargetWatcher(
             return true;
         }
 #pragma warning disable CA1031 // If the watching ended, hosts that were removed would stay connected.
-        catch (Exception e)
+        catch (Exception e) when (e is not InvariantException)
 #pragma warning restore CA1031
         {
             warn($"cannot follow the changes of targets, and will try again: {e.Message}");

@@ -6,7 +6,8 @@ namespace Storage.Messaging;
 /// <summary>Gateway → monitor: a sign of life, or the announcement that the gateway stops. Body: version u8, name,
 /// host, address, build, level u8, stopping (bool), and from a gateway with portals their five texts, and
 /// <see cref="GatewayPortals.LaterTexts"/>. A gateway with <see cref="DroppedClients"/> writes all eight texts, also
-/// without portals, then its own text, and whether it has portals (bool). A reader ignores what follows.</summary>
+/// without portals, then its own text, and whether it has portals (bool). A gateway with
+/// <see cref="FailingChores"/> writes all of that, and then this text. A reader ignores what follows.</summary>
 /// <param name="Name">See <see cref="GatewayRecord.Name"/>.</param>
 /// <param name="Host">The name of its machine.</param>
 /// <param name="Address">HOST:PORT where it listens.</param>
@@ -18,7 +19,10 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
     private const int PortalTexts = 8;
     private const int LongestDroppedClients = 1000;
 
-    // Thirteen texts, and room for later fields.
+    // With the other texts it has to fit into the body that release 1.5 takes.
+    private const int LongestFailingChores = 400;
+
+    // Fourteen texts, and room for later fields.
     private const int LongestBody = 4096;
 
     /// <summary>The newest formats that its build reads.</summary>
@@ -34,6 +38,10 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
     /// 1000 characters, and only in memory: clients must not be able to make epochs.</summary>
     public string DroppedClients { get; init; } = "";
 
+    /// <summary>Its periodic work that keeps failing, and why; empty for none. The first 400 characters are sent, and
+    /// monitors keep them only in memory.</summary>
+    public string FailingChores { get; init; } = "";
+
     /// <summary>Writes the message.</summary>
     /// <param name="writer">Where to.</param>
     public void Encode(WireWriter writer)
@@ -48,15 +56,21 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
         string[] texts = Portals is var (iscsi, nvme, discovery, problem)
             ? [iscsi, nvme, discovery, problem, Portals.OpenerName, .. Portals.LaterTexts()]
             : [];
-        for (int i = 0; i < (DroppedClients.Length > 0 ? PortalTexts : texts.Length); i++)
+        bool hasProblems = DroppedClients.Length + FailingChores.Length > 0;
+        for (int i = 0; i < (hasProblems ? PortalTexts : texts.Length); i++)
         {
             writer.WriteString(texts.ElementAtOrDefault(i) ?? "");
         }
 
-        if (DroppedClients.Length > 0)
+        if (hasProblems)
         {
             writer.WriteString(DroppedClients);
             writer.WriteBoolean(Portals is not null);
+        }
+
+        if (FailingChores.Length > 0)
+        {
+            writer.WriteString(Printable(FailingChores, LongestFailingChores));
         }
     }
 
@@ -105,6 +119,7 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
             {
                 DroppedClients = Printable(reader.ReadString(), LongestDroppedClients),
                 Portals = reader.ReadBoolean() ? report.Portals : null,
+                FailingChores = reader.Remaining == 0 ? "" : Printable(reader.ReadString(), LongestFailingChores),
             };
         }
 

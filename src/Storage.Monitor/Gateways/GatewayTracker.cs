@@ -158,12 +158,17 @@ internal sealed class GatewayTracker(MapLeader leader)
         ];
 
     /// <summary>What the gateways that report now say of clients that they keep dropping, a line for each.</summary>
-    public string[] ListDroppedClients() =>
+    public string[] ListDroppedClients() => ListSaid(report => report.DroppedClients);
+
+    /// <summary>What they say of their periodic work that keeps failing, a line for each.</summary>
+    public string[] ListFailingChores() => ListSaid(report => report.FailingChores);
+
+    private string[] ListSaid(Func<GatewayReport, string> text) =>
         [
             .. from name in _heard.Keys
             let report = Fresh(name)?.Report
-            where report is { IsStopping: false, DroppedClients.Length: > 0 }
-            select $"{name}: {report.DroppedClients}",
+            where report is { IsStopping: false } && text(report).Length > 0
+            select $"{name}: {text(report)}",
         ];
 
     private static bool MayServe(Principal sender, ClusterMap map) =>

@@ -13,6 +13,9 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
     /// <summary>A sentence for each volume that has lost its protection.</summary>
     public IReadOnlyList<string> Lapsed { get; init; } = [];
 
+    /// <summary>A line for each periodic work that keeps failing, with the name of its daemon.</summary>
+    public IReadOnlyList<string> Chores { get; init; } = [];
+
     internal void Judge(List<HealthFinding> findings)
     {
         HealthReport.Add(
@@ -37,6 +40,13 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
             "jobs have failed at gateways",
             [.. Failed],
             "repeat the request, or end this warning with 'storage job cancel JOB'; it ends by itself after a day"
+        );
+        HealthReport.Add(
+            findings,
+            HealthCodes.ChoreFailing,
+            "daemons have periodic work that keeps failing",
+            [.. Chores],
+            "remove the cause that is named; the daemon tries again by itself, and its log has the details"
         );
     }
 }

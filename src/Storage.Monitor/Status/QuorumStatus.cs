@@ -63,7 +63,12 @@ internal sealed class QuorumStatus(
             Mirrors = Mirrors,
             UncountedBuckets = UncountedBuckets,
             DroppedClients = leads ? context.Leader.Gateways.ListDroppedClients() : [],
-            Jobs = Jobs,
+            Jobs = leads
+                ? Jobs with
+                {
+                    Chores = [.. Jobs.Chores, .. context.Leader.Gateways.ListFailingChores()],
+                }
+                : Jobs,
             Contents = Contents,
             Deliveries = Deliveries,
             LoginProviders = LoginProviders,

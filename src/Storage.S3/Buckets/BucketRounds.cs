@@ -1,4 +1,4 @@
-using Microsoft.Extensions.Logging;
+using Storage.Reactor;
 using Storage.S3.Backend;
 
 namespace Storage.S3.Buckets;
@@ -22,14 +22,14 @@ internal interface IBucketChore
 /// <summary>Does each chore each hour, for the buckets in its list (<see cref="WorkLists"/>). Gateways share the
 /// buckets of a round. A bucket that fails holds up no other, and up to three that take long go on beside the
 /// round.</summary>
-internal sealed partial class BucketRounds(Pool pool, S3Options options, TimeProvider time, ILogger logger)
+internal sealed class BucketRounds(Pool pool, S3Options options, TimeProvider time, ChoreRunner runner)
 {
     private const int BucketsAtOnce = 4;
 
     // A bucket that takes longer goes on beside the round.
     private static readonly TimeSpan s_patience = TimeSpan.FromMinutes(1);
 
-    private readonly WorkListSweep _sweep = new(pool, time, logger);
+    private readonly WorkListSweep _sweep = new(pool, time, runner);
 
     private TimeSpan Day => Cluster.KnownSettings.LifecycleDay.In(pool.Client.Map, options.LifecycleDay);
 
@@ -56,23 +56,23 @@ internal sealed partial class BucketRounds(Pool pool, S3Options options, TimePro
     {
         var running = new Dictionary<string, Task>(StringComparer.Ordinal);
         long done = time.GetTimestamp();
-        try
-        {
-            while (true)
+        string what = $"the {chore.Name} of buckets";
+
+        // The day may get shorter meanwhile.
+        await runner.RepeatAsync(
+            $"the wait for {what}",
+            () => TimeSpan.FromSeconds(Math.Clamp(Day.TotalSeconds / 24, 1, 5)),
+            async () =>
             {
-                // The day may get shorter meanwhile.
-                await Task.Delay(TimeSpan.FromSeconds(Math.Clamp(Day.TotalSeconds / 24, 1, 5)), time, cancellation);
                 if (time.GetElapsedTime(done) >= Day / 24)
                 {
-                    await RunRoundAsync(chore, running, cancellation);
+                    await runner.TryAsync(what, cancellation, () => RunRoundAsync(chore, running, cancellation));
                     done = time.GetTimestamp();
                 }
-            }
-        }
-        finally
-        {
-            await Task.WhenAll(running.Values).Ended();
-        }
+            },
+            cancellation
+        );
+        await Task.WhenAll(running.Values).Ended();
     }
 
     private async Task RunRoundAsync(
@@ -81,38 +81,34 @@ internal sealed partial class BucketRounds(Pool pool, S3Options options, TimePro
         CancellationToken cancellation
     )
     {
-        try
+        await foreach (string name in new WorkLists(pool).ListAsync(WorkLists.ListOf(chore), cancellation))
         {
-            await foreach (string name in new WorkLists(pool).ListAsync(WorkLists.ListOf(chore), cancellation))
+            foreach ((string ended, Task outcome) in running.Where(one => one.Value.IsCompleted).ToArray())
             {
-                foreach (string ended in running.Where(one => one.Value.IsCompleted).Select(one => one.Key).ToArray())
-                {
-                    running.Remove(ended);
-                }
-
-                if (!running.ContainsKey(name))
-                {
-                    Task work = running[name] = TryAsync(chore, name, Day / 24 * 0.9, cancellation);
-                    Task wait =
-                        running.Count < BucketsAtOnce
-                            ? work.WaitAsync(s_patience, time, cancellation)
-                            : Task.WhenAny(running.Values);
-                    await wait.Ended();
-                }
+                running.Remove(ended);
+                await outcome; // throws a failed assertion
             }
-        }
-        catch (Exception error) when (!cancellation.IsCancellationRequested)
-        {
-            LogFailed(logger, error);
+
+            if (!running.ContainsKey(name))
+            {
+                Task work = running[name] = TryAsync(chore, name, Day / 24 * 0.9, cancellation);
+                Task wait =
+                    running.Count < BucketsAtOnce
+                        ? work.WaitAsync(s_patience, time, cancellation)
+                        : Task.WhenAny(running.Values);
+                await wait.Ended();
+            }
         }
     }
 
     // With a period it leaves out a bucket that another gateway has taken, and takes it for so long.
-    private async Task TryAsync(IBucketChore chore, string name, TimeSpan? period, CancellationToken cancellation)
+    private Task<bool> TryAsync(IBucketChore chore, string name, TimeSpan? period, CancellationToken cancellation)
     {
-        var turns = new ShardTurns(pool, chore.Name, time);
-        try
+        return runner.TryAsync($"the {chore.Name} of bucket {name}", cancellation, WorkAsync);
+
+        async Task WorkAsync()
         {
+            var turns = new ShardTurns(pool, chore.Name, time);
             if (
                 (await new BucketNames(pool).ReadAsync(name, cancellation)).Bucket is { } bucket
                 && chore.Concerns(bucket)
@@ -124,15 +120,5 @@ internal sealed partial class BucketRounds(Pool pool, S3Options options, TimePro
                 await chore.RunAsync(bucket, Day, cancellation);
             }
         }
-        catch (Exception error) when (!cancellation.IsCancellationRequested)
-        {
-            LogSkipped(logger, chore.Name, name, error);
-        }
     }
-
-    [LoggerMessage(20, LogLevel.Warning, "The hourly work on buckets stopped; it goes on at the next round")]
-    private static partial void LogFailed(ILogger logger, Exception error);
-
-    [LoggerMessage(21, LogLevel.Warning, "The {Chore} of bucket {Bucket} waits for the next round")]
-    private static partial void LogSkipped(ILogger logger, string chore, string bucket, Exception error);
 }

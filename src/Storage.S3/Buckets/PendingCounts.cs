@@ -1,12 +1,13 @@
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
+using Storage.Reactor;
 using Storage.S3.Backend;
 
 namespace Storage.S3.Buckets;
 
 /// <summary>Counts the buckets that were made before format level 5, and ends counts whose process has died
 /// (<see cref="BucketRecount"/>). Gateways share the buckets.</summary>
-internal sealed partial class PendingCounts(Pool pool, TimeProvider time, ILogger logger)
+internal sealed partial class PendingCounts(Pool pool, TimeProvider time, ChoreRunner chores, ILogger logger)
 {
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(30);
 
@@ -14,21 +15,13 @@ internal sealed partial class PendingCounts(Pool pool, TimeProvider time, ILogge
     private readonly WorkLists _lists = new(pool);
 
     /// <summary>Goes on until it is told to end.</summary>
-    internal async Task RunAsync(CancellationToken cancellation)
-    {
-        while (true)
-        {
-            await Task.Delay(s_period, time, cancellation);
-            try
-            {
-                await RunOnceAsync(cancellation);
-            }
-            catch (Exception error) when (!cancellation.IsCancellationRequested)
-            {
-                LogFailed(logger, "buckets", error);
-            }
-        }
-    }
+    internal Task RunAsync(CancellationToken cancellation) =>
+        chores.RepeatAsync(
+            "the counting of buckets",
+            s_period,
+            () => RunOnceAsync(cancellation).AsTask(),
+            cancellation
+        );
 
     /// <summary>Goes through the list of such buckets once.</summary>
     internal async ValueTask RunOnceAsync(CancellationToken cancellation)
@@ -40,18 +33,11 @@ internal sealed partial class PendingCounts(Pool pool, TimeProvider time, ILogge
 
         await foreach (string name in _lists.ListAsync(WorkLists.Counts, cancellation))
         {
-            try
-            {
-                await CountAsync(name, cancellation);
-            }
-            catch (Exception error) when (!cancellation.IsCancellationRequested)
-            {
-                LogFailed(logger, name, error);
-            }
+            await chores.TryAsync($"the counting of bucket {name}", cancellation, () => CountAsync(name, cancellation));
         }
     }
 
-    private async ValueTask CountAsync(string name, CancellationToken cancellation)
+    private async Task CountAsync(string name, CancellationToken cancellation)
     {
         if (
             (await new BucketNames(pool).ReadAsync(name, cancellation)).Bucket is { Next: null } bucket
@@ -70,7 +56,4 @@ internal sealed partial class PendingCounts(Pool pool, TimeProvider time, ILogge
         "Bucket {Name} is counted: {Objects} objects and {Bytes} bytes were added"
     )]
     private static partial void LogCounted(ILogger logger, string name, long objects, long bytes);
-
-    [LoggerMessage(25, LogLevel.Warning, "Counting {What} stopped; it goes on in some minutes")]
-    private static partial void LogFailed(ILogger logger, string what, Exception error);
 }

@@ -1,8 +1,8 @@
 using System.Text;
-using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Reactor;
 using Storage.S3.Backend;
 using Storage.S3.Users;
 
@@ -13,8 +13,9 @@ namespace Storage.S3.Buckets;
 /// is finished, and once after that, one lists the pool each minute, because gateways of release 1.3 make work without
 /// listing it.
 /// </summary>
-internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogger logger)
+internal sealed class WorkListSweep(Pool pool, TimeProvider time, ChoreRunner chores)
 {
+    private const string Name = "the check of the lists of work";
     private static readonly TimeSpan s_duringUpgrade = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan s_period = TimeSpan.FromHours(1);
     private static readonly byte[] s_unused = "unused"u8.ToArray();
@@ -22,44 +23,34 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
     private readonly WorkLists _lists = new(pool);
 
     /// <summary>Goes on until it is told to end.</summary>
-    internal async Task RunAsync(CancellationToken cancellation)
+    internal Task RunAsync(CancellationToken cancellation)
     {
         var turns = new ShardTurns(pool, "sweep", time);
         bool isMade = false;
-        while (true)
+        return chores.RepeatAsync(Name, s_duringUpgrade, RoundAsync, cancellation, beginsAtOnce: true);
+
+        async Task RoundAsync()
         {
-            try
+            if (!await pool.ExistsAsync(cancellation))
             {
-                if (await pool.ExistsAsync(cancellation))
-                {
-                    if (!isMade)
-                    {
-                        await ChangeAsync(
-                            new ObjectOperation().AddAttribute(OperationCode.SetAttribute, "version", "1"u8),
-                            cancellation
-                        );
-                        isMade = true;
-                    }
-
-                    bool isComplete = await _lists.AreCompleteAsync(cancellation);
-                    if (
-                        await turns.TryTakeAsync(
-                            WorkLists.ObjectName,
-                            (isComplete ? s_period : s_duringUpgrade) * 0.9,
-                            cancellation
-                        )
-                    )
-                    {
-                        await SweepAsync(removes: isComplete, cancellation);
-                    }
-                }
-            }
-            catch (Exception error) when (!cancellation.IsCancellationRequested)
-            {
-                LogFailed(logger, "the pool", error);
+                return;
             }
 
-            await Task.Delay(s_duringUpgrade, time, cancellation);
+            if (!isMade)
+            {
+                await ChangeAsync(
+                    new ObjectOperation().AddAttribute(OperationCode.SetAttribute, "version", "1"u8),
+                    cancellation
+                );
+                isMade = true;
+            }
+
+            bool isComplete = await _lists.AreCompleteAsync(cancellation);
+            TimeSpan period = isComplete ? s_period : s_duringUpgrade;
+            if (await turns.TryTakeAsync(WorkLists.ObjectName, period * 0.9, cancellation))
+            {
+                await SweepAsync(removes: isComplete, cancellation);
+            }
         }
     }
 
@@ -104,7 +95,14 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
         {
             if (WorkLists.EntryOfObject(name) is { } entry && !needed.Contains(entry))
             {
-                needed.UnionWith(await EntriesOfAsync(name, entry, exists: !isComplete, listed, cancellation));
+                async Task AddAsync() =>
+                    needed.UnionWith(await EntriesOfAsync(name, entry, exists: !isComplete, cancellation));
+
+                // An object that cannot be read keeps the entries that it has.
+                if (!await chores.TryAsync($"{Name} against {name}", cancellation, AddAsync))
+                {
+                    needed.UnionWith([entry, .. listed.Keys.Where(other => WorkLists.ObjectOf(other) == name)]);
+                }
             }
         }
 
@@ -144,58 +142,47 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
         var buckets = new List<string>();
         foreach (string key in names.Where(name => name.StartsWith(UserStore.KeyPrefix, StringComparison.Ordinal)))
         {
-            try
-            {
-                if (
-                    await pool.ReadWholeAsync(key, cancellation) is { } data
-                    && Json.Read(data, RecordContext.Default.KeyRecord).User is var owner
-                    && owners.Add(owner)
-                )
-                {
-                    await foreach (string name in new OwnedBuckets(pool).ListNamesAsync(owner, cancellation))
-                    {
-                        buckets.Add(BucketNames.ObjectName(name));
-                    }
-                }
-            }
-            catch (Exception error) when (!cancellation.IsCancellationRequested)
-            {
-                LogFailed(logger, "the buckets of a user", error);
-            }
+            await chores.TryAsync($"{Name} against the owner of {key}", cancellation, () => AddAsync(key));
         }
 
         return buckets;
+
+        async Task AddAsync(string key)
+        {
+            if (
+                await pool.ReadWholeAsync(key, cancellation) is { } data
+                && Json.Read(data, RecordContext.Default.KeyRecord).User is var owner
+                && owners.Add(owner)
+            )
+            {
+                await foreach (string name in new OwnedBuckets(pool).ListNamesAsync(owner, cancellation))
+                {
+                    buckets.Add(BucketNames.ObjectName(name));
+                }
+            }
+        }
     }
 
-    // The entries that an object needs. One that cannot be read keeps those that it has.
+    // The entries that an object needs.
     private async ValueTask<IEnumerable<string>> EntriesOfAsync(
         string objectName,
         string entry,
         bool exists,
-        Dictionary<string, byte[]> listed,
         CancellationToken cancellation
     )
     {
-        try
+        if (objectName.StartsWith(BucketNames.Prefix, StringComparison.Ordinal))
         {
-            if (objectName.StartsWith(BucketNames.Prefix, StringComparison.Ordinal))
-            {
-                NameState state = await new BucketNames(pool).ReadAsync(
-                    objectName[BucketNames.Prefix.Length..],
-                    cancellation
-                );
-                return state.Bucket is { } bucket ? WorkLists.AllEntriesOf(bucket)
-                    : state.Creating.Length > 0 ? [entry]
-                    : [];
-            }
+            NameState state = await new BucketNames(pool).ReadAsync(
+                objectName[BucketNames.Prefix.Length..],
+                cancellation
+            );
+            return state.Bucket is { } bucket ? WorkLists.AllEntriesOf(bucket)
+                : state.Creating.Length > 0 ? [entry]
+                : [];
+        }
 
-            return exists || await ExistsAsync(objectName, cancellation) ? [entry] : [];
-        }
-        catch (Exception error) when (!cancellation.IsCancellationRequested)
-        {
-            LogFailed(logger, objectName, error);
-            return [entry, .. listed.Keys.Where(other => WorkLists.ObjectOf(other) == objectName)];
-        }
+        return exists || await ExistsAsync(objectName, cancellation) ? [entry] : [];
     }
 
     private async ValueTask<bool> ExistsAsync(string objectName, CancellationToken cancellation)
@@ -218,7 +205,4 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
             result.ThrowUnlessOk(WorkLists.ObjectName);
         }
     }
-
-    [LoggerMessage(23, LogLevel.Warning, "The lists of background work could not be compared with {What}")]
-    private static partial void LogFailed(ILogger logger, string what, Exception error);
 }

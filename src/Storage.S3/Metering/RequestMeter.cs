@@ -1,7 +1,7 @@
 using Microsoft.AspNetCore.Http;
-using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Messaging;
+using Storage.Reactor;
 using Storage.Reactor.Metrics;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
@@ -10,7 +10,7 @@ namespace Storage.S3.Metering;
 
 /// <summary>Counts requests for the owners of their buckets, and writes the sums to the <see cref="UsageBook"/> every
 /// 10 seconds: a gateway that dies loses so much.</summary>
-internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger logger)
+internal sealed class RequestMeter(Pool pool, TimeProvider time, ChoreRunner chores)
 {
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_lastWrite = TimeSpan.FromSeconds(2);
@@ -96,18 +96,9 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
     {
         using var giveUp = new CancellationTokenSource();
         using CancellationTokenRegistration ending = cancellation.Register(() => giveUp.CancelAfter(s_lastWrite));
-        while (!cancellation.IsCancellationRequested)
-        {
-            await Task.Delay(s_period, time, cancellation).Ended();
-            try
-            {
-                await WriteAsync(giveUp.Token);
-            }
-            catch (Exception error) when (error is not OperationCanceledException)
-            {
-                LogNotWritten(logger, error.Message);
-            }
-        }
+        const string What = "the writing of usage";
+        await chores.RepeatAsync(What, s_period, () => WriteAsync(giveUp.Token).AsTask(), cancellation);
+        await chores.TryAsync(What, CancellationToken.None, () => WriteAsync(giveUp.Token).AsTask());
     }
 
     /// <summary>Writes the sums that have changed; not beside another call.</summary>
@@ -150,9 +141,6 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
             _sums.Remove(past);
         }
     }
-
-    [LoggerMessage(30, LogLevel.Warning, "Usage was not written; it is kept for the next try: {Reason}")]
-    private static partial void LogNotWritten(ILogger logger, string reason);
 
     private readonly record struct Account(string Book, string Bucket, DateOnly Month);
 }

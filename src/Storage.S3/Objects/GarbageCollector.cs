@@ -1,10 +1,12 @@
 using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Reactor;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Events;
@@ -27,6 +29,7 @@ internal sealed partial class GarbageCollector(
     Pool data,
     S3Options options,
     TimeProvider time,
+    ChoreRunner chores,
     ILogger logger
 )
 {
@@ -59,23 +62,25 @@ internal sealed partial class GarbageCollector(
     /// <summary>A request has found no room. For some minutes, who deletes objects to make some gets it soon.</summary>
     internal void Hurry() => _urgency.OnRefused();
 
-    internal async Task RunAsync(TimeSpan interval, CancellationToken cancellation)
+    internal Task RunAsync(TimeSpan interval, CancellationToken cancellation)
     {
         long last = time.GetTimestamp();
-        while (true)
+        TimeSpan pause = interval < s_shortInterval ? interval : s_shortInterval;
+        return chores.RepeatAsync("the collection of garbage", pause, RoundAsync, cancellation);
+
+        async Task RoundAsync()
         {
-            await Task.Delay(interval < s_shortInterval ? interval : s_shortInterval, time, cancellation);
-            await TryAsync("the check of the pools' room", () => _urgency.PollAsync(!Changed.IsEmpty, cancellation));
+            await TryAsync("the pools' room", cancellation, () => _urgency.PollAsync(!Changed.IsEmpty, cancellation));
             if (!Hurries && time.GetElapsedTime(last) < interval)
             {
                 await ListChangedAsync(cancellation);
-                continue;
+                return;
             }
 
-            try
+            last = time.GetTimestamp();
+            TimeSpan? period = Hurries ? null : interval * 0.9;
+            await TryAsync("the buckets", cancellation, async () =>
             {
-                last = time.GetTimestamp();
-                TimeSpan? period = Hurries ? null : interval * 0.9;
                 long removed = await TryTakeSweepAsync(interval, cancellation)
                     ? await CollectAsync(cancellation, period)
                     : await CollectChangedAsync(period, cancellation);
@@ -83,12 +88,7 @@ internal sealed partial class GarbageCollector(
                 {
                     LogCollected(logger, removed);
                 }
-            }
-            catch (Exception error) when (!cancellation.IsCancellationRequested)
-            {
-                // The garbage stays listed; the next round takes it up again.
-                LogFailed(logger, error);
-            }
+            });
         }
     }
 
@@ -103,7 +103,9 @@ internal sealed partial class GarbageCollector(
         var users = new UserStore(index.Client, options, time);
         foreach (string key in Named(UserStore.KeyPrefix))
         {
-            await TryAsync("an access key", () => users.CheckKeyAsync(key, options.AbandonedUploadDelay, cancellation));
+            await TryAsync($"access key {key}", cancellation, () =>
+                users.CheckKeyAsync(key, options.AbandonedUploadDelay, cancellation)
+            );
         }
 
         long removed = await CollectAsync(
@@ -115,7 +117,9 @@ internal sealed partial class GarbageCollector(
         var sources = new ImportSources(index, time);
         foreach (string bucketId in Named(ImportSources.Prefix))
         {
-            await TryAsync("an import", () => sources.CheckAsync(bucketId, cancellation));
+            await TryAsync($"the import into {bucketId}", cancellation, () =>
+                sources.CheckAsync(bucketId, cancellation)
+            );
         }
 
         return removed;
@@ -137,7 +141,9 @@ internal sealed partial class GarbageCollector(
     {
         await ListChangedAsync(cancellation);
         List<GarbageList.Entry> listed = [];
-        await TryAsync("its list", async () => listed = await _list.ListAsync(cancellation).ToListAsync(cancellation));
+        await TryAsync("its list", cancellation, async () =>
+            listed = await _list.ListAsync(cancellation).ToListAsync(cancellation)
+        );
 
         // What the list did not take is collected all the same.
         KeyValuePair<string, string>[] unlisted = Changed.ToArray();
@@ -149,14 +155,18 @@ internal sealed partial class GarbageCollector(
         );
         foreach (GarbageList.Entry entry in listed)
         {
-            await TryAsync(entry.Shard, () => _list.TidyAsync(entry, cancellation));
+            await TryAsync($"the list's entry of {entry.Shard}", cancellation, () =>
+                _list.TidyAsync(entry, cancellation)
+            );
         }
 
         return removed;
     }
 
     private ValueTask ListChangedAsync(CancellationToken cancellation) =>
-        TryAsync("its list", () => _list.TakeAsync(Changed, options.GarbageInterval, cancellation));
+        TryAsync("the additions to its list", cancellation, () =>
+            _list.TakeAsync(Changed, options.GarbageInterval, cancellation)
+        );
 
     // Without room, garbage that is in no list must not wait for an hour. Gateways of release 1.3 list none.
     private async ValueTask<bool> TryTakeSweepAsync(TimeSpan interval, CancellationToken cancellation)
@@ -167,7 +177,7 @@ internal sealed partial class GarbageCollector(
             : ("collector-full", s_shortInterval);
         bool isTaken = false;
         var turns = new ShardTurns(index, turn, time);
-        await TryAsync("the pool", async () =>
+        await TryAsync("the pool", cancellation, async () =>
             isTaken = await turns.TryTakeAsync(WorkLists.ObjectName, period * 0.9, cancellation)
         );
         return isTaken;
@@ -184,7 +194,7 @@ internal sealed partial class GarbageCollector(
         var remains = new BucketRemains(index, options, time);
         foreach (string name in names)
         {
-            await TryAsync(name, () => remains.CheckNameAsync(name, cancellation));
+            await TryAsync($"bucket {name}", cancellation, () => remains.CheckNameAsync(name, cancellation));
         }
 
         ILookup<string, int> ranges = shards.ToLookup(IndexLayout.BucketIdOf, IndexLayout.GenerationOf);
@@ -194,16 +204,20 @@ internal sealed partial class GarbageCollector(
         {
             foreach (FeedMark mark in FeedMark.AllOf(bucket.Settings))
             {
-                await TryAsync(bucket.Name, () => feeds.TrimAsync(bucket, mark, cancellation));
+                await TryAsync($"a feed of {bucket.Name}", cancellation, () =>
+                    feeds.TrimAsync(bucket, mark, cancellation)
+                );
             }
 
-            await TryAsync(bucket.Name, () => ReshardAsync(bucket.Name, [.. ranges[bucket.Id]], began, cancellation));
+            await TryAsync($"the shards of {bucket.Name}", cancellation, () =>
+                ReshardAsync(bucket.Name, [.. ranges[bucket.Id]], began, cancellation)
+            );
         }
 
         var turns = new ShardTurns(index, "collector", time);
         foreach (string shard in shards)
         {
-            await TryAsync(shard, async () =>
+            await TryAsync(shard, cancellation, async () =>
             {
                 if (
                     !await remains.IsTidyAsync(shard, cancellation)
@@ -218,7 +232,7 @@ internal sealed partial class GarbageCollector(
             });
         }
 
-        await TryAsync("index", () => remains.FinishAsync(cancellation));
+        await TryAsync("the index", cancellation, () => remains.FinishAsync(cancellation));
         return removed;
     }
 
@@ -254,18 +268,9 @@ internal sealed partial class GarbageCollector(
         }
     }
 
-    // Whatever goes wrong with one bucket or shard holds up no other. Only the end of the gateway ends the round.
-    private async ValueTask TryAsync(string what, Func<ValueTask> action)
-    {
-        try
-        {
-            await action();
-        }
-        catch (Exception error) when (error is not (OperationCanceledException or ObjectDisposedException))
-        {
-            LogSkipped(logger, what, error);
-        }
-    }
+    [SuppressMessage("Design", "CA1068", Justification = "A function reads best as the last argument.")]
+    private async ValueTask TryAsync(string what, CancellationToken cancellation, Func<ValueTask> action) =>
+        await chores.TryAsync($"the garbage collector's work on {what}", cancellation, () => action().AsTask());
 
     // Uploads end when nobody goes on with them, and when their bucket has gone.
     private async ValueTask ExpireUploadsAsync(string shard, BucketRemains remains, CancellationToken cancellation)
@@ -433,9 +438,6 @@ internal sealed partial class GarbageCollector(
     [LoggerMessage(1, LogLevel.Information, "Removed {Count} data objects of deleted or replaced S3 objects")]
     private static partial void LogCollected(ILogger logger, long count);
 
-    [LoggerMessage(2, LogLevel.Warning, "Collecting garbage stopped; it goes on at the next round")]
-    private static partial void LogFailed(ILogger logger, Exception error);
-
     [LoggerMessage(6, LogLevel.Information, "Bucket {Name} is getting new index shards")]
     private static partial void LogResharding(ILogger logger, string name);
 
@@ -444,7 +446,4 @@ internal sealed partial class GarbageCollector(
 
     [LoggerMessage(5, LogLevel.Warning, "Bucket {Name} keeps its index, which should have other shards")]
     private static partial void LogNotResharded(ILogger logger, string name, Exception error);
-
-    [LoggerMessage(3, LogLevel.Warning, "Collecting garbage left out {What}; the next round tries it again")]
-    private static partial void LogSkipped(ILogger logger, string what, Exception error);
 }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
+using Storage.Reactor;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 
@@ -18,12 +19,13 @@ internal sealed record LoggedChange(string Bucket, string Shard, byte[] Name, Re
 /// shard (<see cref="BucketIndex"/>), where the change of the object itself has put it. Each pair of a bucket and a
 /// destination has a task of its own while it has work, so a destination that is away or silent keeps no other waiting.
 /// </summary>
-internal sealed partial class Replicator(
+internal sealed class Replicator(
     Pool pool,
     BucketIndex index,
     LocalReplicas here,
     RemoteReplicas elsewhere,
     TimeProvider time,
+    ChoreRunner chores,
     ILogger logger
 )
 {
@@ -58,7 +60,15 @@ internal sealed partial class Replicator(
     /// <summary>Goes on until it is told to end.</summary>
     internal async Task RunAsync(CancellationToken cancellation)
     {
-        HashSet<Task> running = [SearchAsync(cancellation)];
+        HashSet<Task> running =
+        [
+            chores.RepeatAsync(
+                "the search for objects to replicate",
+                s_round,
+                () => SearchAsync(cancellation),
+                cancellation
+            ),
+        ];
         int tidyAt = 16;
         try
         {
@@ -67,14 +77,14 @@ internal sealed partial class Replicator(
                 running.Add(ServeAsync(route, cancellation));
                 if (running.Count >= tidyAt)
                 {
-                    running.RemoveWhere(task => task.IsCompleted);
+                    running.RemoveWhere(task => task.IsCompletedSuccessfully);
                     tidyAt = 16 + (running.Count * 2);
                 }
             }
         }
         finally
         {
-            await Task.WhenAll(running).Ended();
+            await Task.WhenAll(running);
         }
     }
 
@@ -110,31 +120,28 @@ internal sealed partial class Replicator(
 
     private async Task SearchAsync(CancellationToken cancellation)
     {
-        while (true)
+        await foreach (string name in new WorkLists(pool).ListAsync(WorkLists.Replication, cancellation))
         {
-            await Task.Delay(s_round, time, cancellation);
-            await TryAsync("all buckets", cancellation, async () =>
-            {
-                await foreach (string name in new WorkLists(pool).ListAsync(WorkLists.Replication, cancellation))
-                {
-                    await TryAsync(name, cancellation, async () =>
-                    {
-                        ReplicaPlace[] places = [.. PlacesOf((await _names.ReadAsync(name, cancellation)).Bucket)];
-                        lock (_routes)
-                        {
-                            Array.ForEach(places, place => Start(name, place).WantsAll = true);
-                        }
-                    });
-                }
-            });
+            await chores.TryAsync($"the reading of the replication rules of {name}", cancellation, () =>
+                StartAllAsync(name)
+            );
+        }
 
-            // These end if their rule or their bucket has gone.
+        // These end if their rule or their bucket has gone.
+        lock (_routes)
+        {
+            foreach (Route route in _routes.Values.Where(route => !route.IsServed))
+            {
+                Start(route.Bucket, route.Place).WantsAll = true;
+            }
+        }
+
+        async Task StartAllAsync(string name)
+        {
+            ReplicaPlace[] places = [.. PlacesOf((await _names.ReadAsync(name, cancellation)).Bucket)];
             lock (_routes)
             {
-                foreach (Route route in _routes.Values.Where(route => !route.IsServed))
-                {
-                    Start(route.Bucket, route.Place).WantsAll = true;
-                }
+                Array.ForEach(places, place => Start(name, place).WantsAll = true);
             }
         }
     }
@@ -153,7 +160,7 @@ internal sealed partial class Replicator(
                 (wantsAll, route.WantsAll) = (route.WantsAll, false);
             }
 
-            await TryAsync(route.Bucket, cancellation, async () =>
+            await chores.TryAsync($"the replication of bucket {route.Bucket}", cancellation, async () =>
             {
                 BucketRecord? bucket = (await _names.ReadAsync(route.Bucket, cancellation)).Bucket;
                 if (!PlacesOf(bucket).Contains(route.Place))
@@ -242,23 +249,6 @@ internal sealed partial class Replicator(
             return end == PassEnd.Finished && from.Length > 0 ? await SendAllAsync(shard) : end;
         }
     }
-
-#pragma warning disable CA1068 // a function reads best as the last argument
-    private async Task TryAsync(string what, CancellationToken cancellation, Func<Task> work)
-#pragma warning restore CA1068
-    {
-        try
-        {
-            await work();
-        }
-        catch (Exception error) when (!cancellation.IsCancellationRequested)
-        {
-            LogFailed(logger, what, error);
-        }
-    }
-
-    [LoggerMessage(30, LogLevel.Warning, "Replication of {What} stopped; it goes on at the next round")]
-    private static partial void LogFailed(ILogger logger, string what, Exception error);
 
     // One bucket and one of its destinations.
     private sealed class Route(string bucket, ReplicaPlace place)

@@ -1,6 +1,8 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
+using Storage.Invariants;
+using Storage.Reactor;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 
@@ -61,40 +63,37 @@ internal sealed partial class EventSender(
     }
 
     /// <summary>Goes on until it is told to end.</summary>
-    internal async Task RunAsync(CancellationToken cancellation)
+    internal async Task RunAsync(ChoreRunner chores, CancellationToken cancellation)
     {
-        List<Task> running = [SearchAsync(cancellation)];
+        List<Task> running =
+        [
+            chores.RepeatAsync(
+                "the search for waiting events",
+                s_round,
+                () => SearchAsync(cancellation),
+                cancellation,
+                beginsAtOnce: true
+            ),
+        ];
         try
         {
             await foreach (string topic in _wanted.Reader.ReadAllAsync(cancellation))
             {
-                running.RemoveAll(task => task.IsCompleted);
+                running.RemoveAll(task => task.IsCompletedSuccessfully);
                 running.Add(ServeAsync(topic, cancellation));
             }
         }
         finally
         {
-            await Task.WhenAll(running).Ended();
+            await Task.WhenAll(running);
         }
     }
 
     private async Task SearchAsync(CancellationToken cancellation)
     {
-        while (true)
+        await foreach (string topic in new WorkLists(pool).ListAsync(WorkLists.Events, cancellation))
         {
-            try
-            {
-                await foreach (string topic in new WorkLists(pool).ListAsync(WorkLists.Events, cancellation))
-                {
-                    Wake(topic);
-                }
-            }
-            catch (Exception error) when (!cancellation.IsCancellationRequested)
-            {
-                LogNotSearched(logger, error.Message);
-            }
-
-            await Task.Delay(s_round, time, cancellation);
+            Wake(topic);
         }
     }
 
@@ -142,7 +141,7 @@ internal sealed partial class EventSender(
                 null
             );
         }
-        catch (Exception error) when (!cancellation.IsCancellationRequested)
+        catch (Exception error) when (error is not InvariantException && !cancellation.IsCancellationRequested)
         {
             return (false, error.GetBaseException().Message);
         }
@@ -238,7 +237,4 @@ internal sealed partial class EventSender(
 
     [LoggerMessage(14, LogLevel.Warning, "Events for {Topic} wait, and will be sent again: {Reason}")]
     private static partial void LogWaiting(ILogger logger, string topic, string reason);
-
-    [LoggerMessage(15, LogLevel.Warning, "Events that other gateways have left are looked for later: {Reason}")]
-    private static partial void LogNotSearched(ILogger logger, string reason);
 }

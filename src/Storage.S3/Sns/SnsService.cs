@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
+using Storage.Reactor;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -39,7 +40,8 @@ internal sealed class SnsService : ITopics
     internal IIamActions Actions { get; }
 
     /// <summary>Sends the queued events until it is told to end.</summary>
-    internal Task RunAsync(CancellationToken cancellation) => _sender.RunAsync(cancellation);
+    internal Task RunAsync(ChoreRunner chores, CancellationToken cancellation) =>
+        _sender.RunAsync(chores, cancellation);
 
     public async ValueTask<long> ExpectTakesEventsAsync(string topic, S3Call call, BucketRecord bucket)
     {

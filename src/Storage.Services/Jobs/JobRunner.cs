@@ -1,6 +1,8 @@
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Contracts;
+using Storage.Invariants;
+using Storage.Reactor;
 using Storage.Reactor.Metrics;
 
 namespace Storage.Services;
@@ -18,7 +20,6 @@ public sealed class JobRunner(ClusterServices services)
     private readonly SortedDictionary<long, PoolJobs> _pools = [];
     private readonly Dictionary<string, Slot> _slots = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, long> _ended = new(StringComparer.Ordinal);
-    private readonly HashSet<string> _troubles = [];
     private Action<string> _log = static _ => { };
     private TaskCompletionSource _wake = new();
     private long _starts;
@@ -32,7 +33,15 @@ public sealed class JobRunner(ClusterServices services)
     /// <summary>Stops the jobs of this gateway.</summary>
     internal CancellationToken Stopping { get; private set; }
 
+    /// <inheritdoc cref="ChoreRunner.Failing"/>
+    public IReadOnlyList<string> Failing => Chores.Failing;
+
     private ServiceContext Context => services.Context;
+
+    private ChoreRunner Chores =>
+        field ??= new(Context.Time, (line, failure) =>
+            _log(ServiceException.CodeOf(failure) == ErrorCode.Internal ? $"{line}: {failure}" : line)
+        );
 
     /// <summary>Runs jobs and schedules until it is cancelled, and then hands its jobs on. Call it once, on the loop.
     /// The process's <see cref="ServiceContext.Name"/> must stay the same after a restart, and be no other
@@ -119,12 +128,12 @@ public sealed class JobRunner(ClusterServices services)
             if (jobs.Polling.IsCompleted && jobs.WhileEmpty is not { IsQuiet: true })
             {
                 jobs.PollBegan = Context.Time.GetTimestamp();
-                jobs.Polling = TryAsync($"the jobs of pool {pool.Name}", () => PollAsync(pool, jobs));
+                jobs.Polling = Start($"the search for jobs in pool {pool.Name}", () => PollAsync(pool, jobs));
             }
 
             if (jobs.Scheduling.IsCompleted)
             {
-                jobs.Scheduling = TryAsync($"the schedules of pool {pool.Name}", () =>
+                jobs.Scheduling = Start($"the running of the schedules of pool {pool.Name}", () =>
                     jobs.Schedules.CatchUpAsync(pool, Stopping)
                 );
             }
@@ -146,24 +155,11 @@ public sealed class JobRunner(ClusterServices services)
         }
     }
 
-    // A failure that goes on is logged once.
-    private async Task TryAsync(string what, Func<Task> poll)
+    private Task Start(string what, Func<Task> poll)
     {
-        try
-        {
-            await poll();
-            _troubles.Remove(what);
-        }
-#pragma warning disable CA1031 // the gateway serves guests, and the next poll tries again
-        catch (Exception failure)
-#pragma warning restore CA1031
-        {
-            if (!Stopping.IsCancellationRequested && _troubles.Add(what))
-            {
-                bool isBug = ServiceException.CodeOf(failure) == ErrorCode.Internal;
-                _log($"cannot read {what}: {(isBug ? failure.ToString() : failure.Message)}");
-            }
-        }
+        Task polling = Chores.TryAsync(what, Stopping, poll);
+        polling.Watch();
+        return polling;
     }
 
     // The next job is the oldest one of the namespace that runs the fewest here, and was served longest ago.
@@ -210,6 +206,7 @@ public sealed class JobRunner(ClusterServices services)
         _slots[job.Id] = slot;
         _pools.GetValueOrDefault(job.Pool)?.LastStarts[job.Tenant] = ++_starts;
         slot.Work = WorkAsync(job, slot, take);
+        slot.Work.Watch();
     }
 
     private async Task WorkAsync(StoredJob job, Slot slot, Func<Task<JobAttempt?>> take)
@@ -236,7 +233,7 @@ public sealed class JobRunner(ClusterServices services)
             }
         }
 #pragma warning disable CA1031 // the lease is no longer renewed, so a gateway takes the job again
-        catch (Exception failure)
+        catch (Exception failure) when (failure is not InvariantException)
 #pragma warning restore CA1031
         {
             _log($"{name} was given up: {failure.Message}");

@@ -134,7 +134,7 @@ internal sealed class SimulatedSite(ClientNode node, int number, Action<Exceptio
         {
             await WaitAsync(3000);
             term.Cancel();
-            await Task.WhenAny(agent);
+            await agent;
         }
     }
 

@@ -12,6 +12,9 @@ namespace Storage.S3.Tests.Kit;
 /// faster.</summary>
 internal static class IndexSteps
 {
+    /// <summary>For workers that a test makes itself. They go on after a failure, as in a gateway.</summary>
+    internal static Reactor.ChoreRunner Chores => new(TimeProvider.System, static (_, _) => { });
+
     /// <summary>Gives a cluster another format level, and keeps its pools.</summary>
     internal static void SetLevel(this MemoryObjectClient cluster, byte level)
     {
