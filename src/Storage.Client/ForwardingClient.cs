@@ -17,6 +17,8 @@ public abstract class ForwardingClient(IObjectClient client) : IObjectClient
 
     Principal? IObjectClient.Identity => client.Identity;
 
+    ClusterClock? IObjectClient.Clock => client.Clock;
+
     /// <inheritdoc/>
     public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default) =>
         client.WaitForMapAsync(atLeast, cancellation);

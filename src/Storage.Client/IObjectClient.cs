@@ -27,6 +27,10 @@ public interface IObjectClient
     [Experimental(NoPromise.Id)]
     public Principal? Identity => null;
 
+    /// <summary>The time on which most monitors agree; null if this client has no monitors.</summary>
+    [Experimental(NoPromise.Id)]
+    public ClusterClock? Clock => null;
+
     /// <summary>Waits for a map.</summary>
     /// <param name="atLeast">Its epoch or a later one; <see cref="Epoch.None"/> takes the first that comes.</param>
     /// <param name="cancellation">Ends the waiting.</param>
@@ -102,6 +106,15 @@ public interface IObjectClient
 /// <summary>What most callers want.</summary>
 public static class ObjectClientExtensions
 {
+    /// <summary>Returns a clock that shows the cluster's time.</summary>
+    /// <param name="client">The client, whose monitors tell the time.</param>
+    /// <param name="machine">Gives the timers, and this machine's wall clock. It is returned as it is if it shows the
+    /// cluster's time already, or if the client has no monitors.</param>
+    /// <returns>The clock.</returns>
+    [Experimental(NoPromise.Id)]
+    public static TimeProvider TimeOn(this IObjectClient client, TimeProvider machine) =>
+        client.Clock?.On(machine) ?? machine;
+
     /// <summary>Carries out an operation on the live object, outside of snapshots.</summary>
     /// <param name="client">The client.</param>
     /// <param name="pool">The pool's id.</param>

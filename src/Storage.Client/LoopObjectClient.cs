@@ -40,6 +40,9 @@ public sealed class LoopObjectClient : IObjectClient
     Principal? IObjectClient.Identity => ((IObjectClient)_inner).Identity;
 
     /// <inheritdoc/>
+    ClusterClock? IObjectClient.Clock => _inner.Clock;
+
+    /// <inheritdoc/>
     public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default)
     {
         ClusterMap? map = Map;

@@ -25,6 +25,8 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
 
     public MonitorCalls Calls { get; } = new(client);
 
+    public TimeFollower Time { get; } = new(client.Loop.TimeProvider);
+
     public void Dial()
     {
         _addresses.Clear();
@@ -83,6 +85,7 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
         }
 
         _connection!.Send(type, body);
+        Time.Tick(_connection); // frequent reports keep the timer from ever firing
     }
 
     /// <summary>Leaves this monitor, which does not send what others have, for the next one.</summary>
@@ -110,6 +113,7 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
 
         _open = true;
         _life.Heard(client.Loop.Now);
+        Time.Ask(connection);
         Subscribe();
         if (client.OpenQuestion is > 0 and var question)
         {
@@ -141,6 +145,11 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
             return;
         }
 
+        if (_open)
+        {
+            Time.Tick(_connection!);
+        }
+
         if (_life.IsPingDue(now) && (client.Map is null || client.OperationsPending > 0))
         {
             _life.Asked(now);
@@ -154,6 +163,12 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
     {
         if (!ReferenceEquals(connection, _connection))
         {
+            return;
+        }
+
+        if (message.Type == MessageType.ClusterTimeReply)
+        {
+            Time.OnAnswer(connection, message.Body);
             return;
         }
 

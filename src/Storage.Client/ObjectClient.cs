@@ -83,6 +83,9 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     /// <inheritdoc/>
     Principal? IObjectClient.Identity => Transport.Identity;
 
+    /// <inheritdoc/>
+    ClusterClock? IObjectClient.Clock => _monitor.Time.Clock;
+
     /// <summary>Operations issued and not yet answered.</summary>
     public int OperationsPending => _operations.Count;
 

@@ -178,6 +178,10 @@ public static class FormatLevel
     /// admin request by its sender and content too, so that older ones would not recognise its repetition.</summary>
     public const byte LateRepetitions = NamedLosses;
 
+    /// <summary>Monitors tell the time to whoever asks; older ones would hang up. They also keep a record of it, which
+    /// older ones would leave stale.</summary>
+    public const byte ClusterTime = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

@@ -16,6 +16,7 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
     public void OnPeerOpened(MonitorPeer peer)
     {
         parts.Bulletins.SendTo(peer);
+        parts.Clocks.Ask(peer);
         if (peer.Info.Id == context.Raft.Leader.Value)
         {
             parts.Reports.FlushHeld();
@@ -54,7 +55,7 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
                 parts.AdminCalls.OnReply(AdminReplyMessage.Decode(body));
                 break;
             case MessageType.MonitorClockReply:
-                parts.Clocks.OnAnswer(peer.Info.Id, body);
+                parts.TimeKeeper.OnAnswer(peer.Info.Id, body);
                 break;
             case MessageType.MonitorReachReply:
                 parts.Sites.OnAnswer(peer.Info.Id, body);
@@ -122,7 +123,10 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
                 parts.Executor.OnForwarded(session, AdminRequestMessage.Decode(body));
                 break;
             case MessageType.MonitorClock when session.Peer.Kind == EntityKind.Monitor:
-                parts.Clocks.OnQuestion(session, body);
+                parts.Clocks.OnQuestion(session.Connection, body);
+                break;
+            case MessageType.ClusterTime:
+                parts.TimeService.OnQuestion(session, body);
                 break;
             case MessageType.MonitorReach when session.Peer.Kind == EntityKind.Monitor:
                 parts.Sites.OnProbe(session, body);

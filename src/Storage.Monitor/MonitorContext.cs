@@ -12,7 +12,7 @@ namespace Storage.Monitor;
 /// <param name="loop">The monitor's loop.</param>
 /// <param name="transport">Makes and accepts connections.</param>
 /// <param name="options">The monitor's settings.</param>
-/// <param name="time">The wall clock.</param>
+/// <param name="time">The machine's wall clock.</param>
 /// <param name="log">The daemon's own log.</param>
 internal sealed class MonitorContext(
     IEventLoop loop,
@@ -32,6 +32,12 @@ internal sealed class MonitorContext(
     public MonitorOptions Options => options;
 
     public TimeProvider Time => time;
+
+    /// <summary>The cluster's time as this monitor keeps it. Only <see cref="Clocks.TimeKeeper"/> sets it.</summary>
+    public CarriedTime Carried { get; } = new(loop.TimeProvider);
+
+    /// <summary>Shows <see cref="Carried"/>.</summary>
+    public ClusterClock Clock => field ??= new ClusterClock(time, Carried.Read);
 
     public ILogger Log => log;
 
@@ -59,7 +65,7 @@ internal sealed class MonitorContext(
 
     public bool IsStopped { get; set; }
 
-    public long UnixMilliseconds => time.GetUtcNow().ToUnixTimeMilliseconds();
+    public long UnixMilliseconds => Clock.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>The identity under which this monitor sends its own requests to the leader. Leaders of a release
     /// without identities know only <see cref="Principal.Anybody"/>.</summary>

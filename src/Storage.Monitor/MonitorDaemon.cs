@@ -34,7 +34,7 @@ public sealed class MonitorDaemon : IDisposable
     /// it.</param>
     /// <param name="options">Settings.</param>
     /// <param name="random">Source of jitter.</param>
-    /// <param name="timeProvider">Wall clock for what is shown to people and for expiry; null for the loop's.</param>
+    /// <param name="timeProvider">The wall clock, by which it votes on the time; null for the loop's.</param>
     /// <param name="logger">For the daemon's own log; null for none.</param>
     public MonitorDaemon(
         IEventLoop loop,
@@ -68,6 +68,9 @@ public sealed class MonitorDaemon : IDisposable
 
     /// <summary>The newest map applied here, or null before the cluster was founded.</summary>
     public ClusterMap? Map => _context.Map;
+
+    /// <summary>The cluster's time. Any thread may use it.</summary>
+    public ClusterClock Clock => _context.Clock;
 
     internal Guid Fsid => _context.Options.Fsid;
 
@@ -343,6 +346,7 @@ public sealed class MonitorDaemon : IDisposable
         }
 
         SchedulePolicyTick();
+        _parts.TimeKeeper.Tick();
         _context.Leader.Tick(_context.Loop.Now, _context.UnixMilliseconds);
         _context.Leader.Mutes.Tick(_parts.Status.View, _context.Loop.Now);
         _parts.Announcer.Tick(_context.Loop.Now, _context.UnixMilliseconds);
@@ -354,7 +358,6 @@ public sealed class MonitorDaemon : IDisposable
         _parts.Bulletins.Tick();
         _parts.History.Judge();
         _parts.BadLinks.Tick(_context.Loop.Now);
-        _parts.Clocks.Tick();
         _parts.Watcher.Tick();
         _parts.Reports.DropHeld();
         _parts.Driver.SchedulePump();

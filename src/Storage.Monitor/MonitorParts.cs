@@ -2,6 +2,7 @@ using Storage.Consensus;
 using Storage.Messaging.Links;
 using Storage.Monitor.Admin;
 using Storage.Monitor.Audit;
+using Storage.Monitor.Clocks;
 using Storage.Monitor.Core;
 using Storage.Monitor.Disks;
 using Storage.Monitor.Gateways;
@@ -39,22 +40,25 @@ internal sealed class MonitorParts
         Fitness = new MonitorFitness(context, Disk, Driver, Bulletins, Membership, Roster, OwnLinks, QuorumLinks);
         links.IsSick = () => Fitness.IsSick;
         History = new HistoryGuard(context, Driver);
-        Clocks = new ClockSkew(context, Peers);
+        var wrongClocks = new WrongClocks();
+        Clocks = new ClockSurvey(context, Peers);
+        TimeKeeper = new TimeKeeper(context, Peers, Clocks);
         Sites = new SiteProbes(context, Peers, links);
         Publisher = new MapPublisher(context, Sessions);
         Reports = new ReportRouter(
             context,
             Peers,
             Driver,
-            new ReportHandler(context, exposed, History, BadLinks, clusterNetwork, Roster)
+            new ReportHandler(context, exposed, History, BadLinks, clusterNetwork, Roster, wrongClocks)
         );
+        TimeService = new TimeService(context, TimeKeeper, Reports);
         Watcher = new SessionWatcher(context, Sessions, Reports, OwnLinks);
         Status = new QuorumStatus(
             context,
             Roster,
             Peers,
             Messenger,
-            Clocks,
+            () => ClockHealth.Of(context, Roster, Clocks, wrongClocks),
             exposed,
             Bulletins,
             History,
@@ -84,6 +88,7 @@ internal sealed class MonitorParts
 
         MapLeader leader = context.Leader;
         Health.AddTo(verbs);
+        TimeKeeper.AddTo(verbs);
         new NotifyVerbs(leader, context.State, () => Status.Deliveries).AddTo(verbs);
         new Logins.LoginVerbs(leader, context.State, () => Status.LoginProviders).AddTo(verbs);
         new AuditVerbs(leader, context.State, audit).AddTo(verbs);
@@ -128,7 +133,11 @@ internal sealed class MonitorParts
 
     public BadLinks BadLinks { get; }
 
-    public ClockSkew Clocks { get; }
+    public ClockSurvey Clocks { get; }
+
+    public TimeKeeper TimeKeeper { get; }
+
+    public TimeService TimeService { get; }
 
     public SiteProbes Sites { get; }
 

@@ -24,6 +24,9 @@ internal sealed class OsdState(IEventLoop loop, IObjectStore store, OsdOptions o
 
     public TimeSpan Now => loop.Now;
 
+    /// <summary>The cluster's time.</summary>
+    public Messaging.TimeFollower Time { get; } = new(loop.TimeProvider);
+
     /// <summary>The newest map, or null.</summary>
     public ClusterMap? Map => maps.Newest;
 

@@ -59,6 +59,9 @@ public sealed class HealthTests
             { "SITE_LAYOUT", "osd.2 is at neither site" },
             { "MON_DOWN", "mon.b is not in quorum" },
             { "MON_CLOCK_SKEW", "mon.b's clock is 1.500 s ahead of mon.a's" },
+            { "CLOCK_WRONG", "the clock of s3 on host gw is 40d 0h behind the cluster's time" },
+            { "CLOCK_DISPUTED", "the clock of mon.a shows 1970-01-01 00:00 UTC" },
+            { "CLOCK_LEAP", "nothing expires until they show 1970-02-11 00:00 UTC" },
             { "OSD_DOWN", "osd.2 is down since epoch" },
             { "OSD_OUT", "osd.2 was marked out by the monitors" },
             { "TOO_FEW_OSDS", "pool 'p' has size 3" },
@@ -535,8 +538,29 @@ public sealed class HealthTests
                 {
                     Monitors = ["a", "b"],
                     InQuorum = ["a", "b"],
-                    Skews = new Dictionary<string, TimeSpan> { ["b"] = TimeSpan.FromSeconds(1.5) },
+                    Clocks = new()
+                    {
+                        Monitors = [("a", DateTimeOffset.UnixEpoch), ("b", DateTimeOffset.UnixEpoch.AddSeconds(1.5))],
+                    },
                 };
+                break;
+            case "CLOCK_WRONG":
+                _quorum = _quorum with { Clocks = new() { Others = [("s3 on host gw", TimeSpan.FromDays(-40))] } };
+                break;
+            case "CLOCK_DISPUTED":
+                _quorum = _quorum with
+                {
+                    Clocks = new() { Monitors = [("a", DateTimeOffset.UnixEpoch)], IsDisputed = true },
+                };
+                break;
+            case "CLOCK_LEAP":
+                var leapt = new TimeReading(
+                    TimeState.Agreed,
+                    DateTimeOffset.UnixEpoch,
+                    TimeSpan.FromDays(40),
+                    TimeSpan.FromDays(1)
+                );
+                _quorum = _quorum with { Clocks = new() { Time = leapt } };
                 break;
             case "OSD_DOWN":
                 _core.Leader.HandleStopping(new OsdId(2), 100);

@@ -395,7 +395,10 @@ public class MaintenanceTests
         Assert.Contains("waits for osd.2", slow.Detail[0], StringComparison.Ordinal);
         var view = new QuorumView(["a", "b"], ["a", "b"], "a", 1, TimeSpan.FromSeconds(9))
         {
-            Skews = new Dictionary<string, TimeSpan> { ["b"] = TimeSpan.FromSeconds(-2) },
+            Clocks = new()
+            {
+                Monitors = [("a", DateTimeOffset.UnixEpoch.AddSeconds(2)), ("b", DateTimeOffset.UnixEpoch)],
+            },
         };
         HealthFinding skew = Assert.Single(
             HealthReport.Make(core.State, core.Leader.Statistics, view, core.Leader.Policy, core.Now),

@@ -25,7 +25,8 @@ public sealed partial class MonitorClusterTests
         + "FinishUpgrade OsdIdentify StretchEnable StretchDisable GatewayRemove PoolTierAdd PoolTierDrain "
         + "PoolTierPause PoolTrashRestore PoolTrashPurge MaintenanceEnter MaintenanceExit ShutdownBegin";
     private const string Trusts =
-        "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
+        "MonAdd MonRemove MonConfirmTime "
+        + "AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
         + "TokenCreate TokenRemove AuthPassword LogNote AuthorityBegin AuthoritySwitch AuthorityFinish "
         + "AuthorityCancel AuditList NotifyAdd NotifyRemove NotifyTest DiskKeyCreate DiskKeyGet DiskKeyConfirm "
         + "NodeDrain NodesReaddress ShareSet "

@@ -7,6 +7,7 @@ using Storage.Messaging.Memory;
 using Storage.Monitor;
 using Storage.Reactor.Virtual;
 using Storage.Rpc.Admin;
+using Storage.Tests.Kit.Reactor;
 using Storage.Wire;
 using Xunit;
 using MonitorInfo = Storage.Cluster.MonitorInfo;
@@ -567,7 +568,8 @@ public sealed partial class MonitorClusterTests : IDisposable
             {
                 DiskWorker = node.Disk,
             },
-            new Random((int)node.Options.Id)
+            new Random((int)(node.Options.Id + (1000 * (node.Instance - 1)))), // it names its requests by this
+            node.Clock ??= new SteppedClock(_loop.TimeProvider)
         );
         node.Daemon.Start();
     }
@@ -622,6 +624,8 @@ public sealed partial class MonitorClusterTests : IDisposable
         public MemoryRaftStorage Storage { get; set; } = new();
 
         public SickDisk? Disk { get; set; }
+
+        public SteppedClock? Clock { get; set; }
 
         public MemoryTransport? Transport { get; set; }
 

@@ -17,6 +17,7 @@ internal static class MonitorCommands
             "Monitors: state, and the daemon itself.",
             Status(),
             Dump(),
+            ConfirmTime(),
             NativeCommand.IsRunning ? null : Add(),
             NativeCommand.IsRunning ? null : Remove(),
             NativeCommand.IsRunning ? null : Nodes.RecoveryCommands.Rebuild(),
@@ -55,6 +56,21 @@ internal static class MonitorCommands
 
                     console.Write(table);
                 });
+            }
+        );
+
+    private static Verb ConfirmTime() =>
+        new Verb(
+            "confirm-time",
+            "Says that the monitors' clocks are right after a leap. What has expired by them is then removed.",
+            "storage mon confirm-time"
+        ).Does(
+            async (run, cancellation) =>
+            {
+                ChangeReply reply = await run
+                    .Admin.MonConfirmTimeAsync(new MonConfirmTimeRequest(), cancellationToken: cancellation)
+                    .ConfigureAwait(false);
+                run.Print(reply, reply.Message);
             }
         );
 

@@ -84,8 +84,36 @@ public static partial class HealthCodes
     public static HealthCode MonClockSkew { get; } =
         s_monitors.Warning(
             "MON_CLOCK_SKEW",
-            "A monitor's clock differs from the leading monitor's by more than 0.05 seconds.",
+            "A monitor's clock differs from the other monitors' by more than 0.05 seconds.",
             "Let all nodes follow the same time servers, for example with `chrony`."
+        );
+
+    public static HealthCode ClockWrong { get; } =
+        s_monitors.Warning(
+            "CLOCK_WRONG",
+            """
+            The clock of a daemon or of an operator's command is more than 5 minutes away from
+            [the cluster's time](../operate/operations.md#clocks). That program goes on by the cluster's time, and lets
+            nothing expire.
+            """,
+            "Let that machine follow the same time servers as the monitors, for example with `chrony`."
+        );
+
+    public static HealthCode ClockDisputed { get; } =
+        s_monitors.Warning(
+            "CLOCK_DISPUTED",
+            "No majority of the monitors has clocks within 5 minutes of each other. Nothing expires meanwhile.",
+            "Set the clocks that are wrong, and start the monitors that are down."
+        );
+
+    public static HealthCode ClockLeap { get; } =
+        s_monitors.Warning(
+            "CLOCK_LEAP",
+            """
+            Most monitors' clocks have leapt by more than 5 minutes, or no monitor ran for an hour. Nothing expires
+            until the time that the check names, which is at most a day away.
+            """,
+            "If the clocks are wrong, set them before then. If they are right, wait, or run `storage mon confirm-time`."
         );
 
     public static HealthCode NotifyFailing { get; } =

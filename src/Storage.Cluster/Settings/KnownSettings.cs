@@ -46,6 +46,16 @@ public static class KnownSettings
             "Clocks that NTP keeps differ by far less."
         );
 
+    public static Setting<TimeSpan> ClockLeapWait { get; } =
+        Declare(
+            "mon_clock_leap_wait",
+            Kept(mostDays: 365),
+            "86400",
+            "after a [leap of the monitors' clocks](../operate/operations.md#clocks), nothing expires for at most so "
+                + "long",
+            "A wrong time server is usually noticed by the next working day."
+        );
+
     public static Setting<TimeSpan> GatewayTimeout { get; } =
         Declare(
             "mon_gateway_report_timeout",

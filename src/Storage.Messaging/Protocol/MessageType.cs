@@ -41,6 +41,13 @@ public enum MessageType : ushort
     /// <summary>The answer, in the same form.</summary>
     MonitorCallReply = 0x10A,
 
+    /// <summary>Daemon or client → monitor of <see cref="Cluster.FormatLevel.ClusterTime"/> or later:
+    /// <see cref="TimeQuestion"/>.</summary>
+    ClusterTime = 0x10B,
+
+    /// <summary>The answer. A monitor that is cut off gives it too, so it is no sign of life.</summary>
+    ClusterTimeReply = 0x10C,
+
     /// <summary>OSD → monitor: <see cref="OsdBoot"/>.</summary>
     OsdBoot = 0x110,
 
@@ -75,10 +82,11 @@ public enum MessageType : ushort
     /// <summary>Leading monitor → monitor: its answer.</summary>
     AdminReply = 0x183,
 
-    /// <summary>Leading monitor → monitor: what is your wall clock? Version u8, a number to be sent back i64.</summary>
+    /// <summary>Monitor → monitor: what is your wall clock? Version u8, a number to be sent back i64.</summary>
     MonitorClock = 0x184,
 
-    /// <summary>The answer: version u8, the number i64, milliseconds since 1970 UTC i64.</summary>
+    /// <summary>The answer: version u8, the number i64, milliseconds since 1970 UTC i64, and a
+    /// <see cref="Cluster.TimeReading"/>, which older releases neither write nor read.</summary>
     MonitorClockReply = 0x185,
 
     /// <summary>Monitor → monitor: the cluster has removed you, and Raft has gone on without you; body: version
@@ -104,6 +112,10 @@ public enum MessageType : ushort
     /// <summary>Between monitors of <see cref="Cluster.FormatLevel.SickDisks"/> or later: how far the sender has come,
     /// and how well it is.</summary>
     MonitorBulletin = 0x18C,
+
+    /// <summary>Within a <see cref="MonitorForward"/>: the name of a daemon or client, and by how many ticks of 100 ns
+    /// its clock is ahead, i64.</summary>
+    WrongClock = 0x18D,
 
     /// <summary>Client → OSD: <see cref="OperationRequest"/>.</summary>
     Operation = 0x200,

@@ -19,7 +19,8 @@ internal sealed class ReportHandler(
     HistoryGuard history,
     BadLinks links,
     ClusterNetworkHealth clusterNetwork,
-    MonitorRoster roster
+    MonitorRoster roster,
+    Clocks.WrongClocks wrongClocks
 )
 {
     private TimeSpan _nextGatewayWarning;
@@ -48,6 +49,12 @@ internal sealed class ReportHandler(
         if (message.Type is MessageType.GatewayReport or MessageType.OlderGateway)
         {
             HandleGatewayReport(message);
+            return;
+        }
+
+        if (message.Type == MessageType.WrongClock)
+        {
+            wrongClocks.Note(message.Body.Span, context.Loop.Now); // a monitor has made it, and has checked the rights
             return;
         }
 

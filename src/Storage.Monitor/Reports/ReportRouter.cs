@@ -118,6 +118,7 @@ internal sealed class ReportRouter(MonitorContext context, PeerTable peers, Raft
                 or MessageType.OlderGateway
                 or MessageType.LinkReport
                 or MessageType.MapClaim
+                or MessageType.WrongClock
         )
         {
             return; // its sender repeats it

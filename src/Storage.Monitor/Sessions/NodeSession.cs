@@ -19,6 +19,9 @@ internal sealed class NodeSession(ISessionListener listener, PeerIdentity peer, 
     /// <summary>Its calls of the admin API that wait for an answer.</summary>
     public int OpenCalls { get; set; }
 
+    /// <summary>Whether its clock was last reported to the leader as far off.</summary>
+    public bool HasWrongClock { get; set; }
+
     /// <summary>Wants map changes.</summary>
     public bool IsSubscribed { get; set; }
 

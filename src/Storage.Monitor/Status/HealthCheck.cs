@@ -37,9 +37,8 @@ public sealed record QuorumView(
     TimeSpan Since
 )
 {
-    /// <summary>How far the others' wall clocks are from the leader's, by name; positive for one that is
-    /// ahead.</summary>
-    public IReadOnlyDictionary<string, TimeSpan> Skews { get; init; } = new Dictionary<string, TimeSpan>();
+    /// <summary>What the leader knows of the clocks.</summary>
+    internal Clocks.ClockHealth Clocks { get; init; } = new();
 
     /// <summary>The newest formats that monitors read, by name; 0 of one that is not connected.</summary>
     public IReadOnlyDictionary<string, byte> Levels { get; init; } = new Dictionary<string, byte>();
@@ -47,7 +46,7 @@ public sealed record QuorumView(
     /// <summary>Whether Raft still has a member that the map has dropped: it is sent the log as all others.</summary>
     public bool IsRemovingMonitor { get; init; }
 
-    /// <summary>Now, by the leader's wall clock.</summary>
+    /// <summary>Now, by the cluster's time.</summary>
     public long UnixMilliseconds { get; init; }
 
     /// <summary>Now, by the clock that monitors keep in common.</summary>

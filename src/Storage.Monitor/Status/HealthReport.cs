@@ -110,27 +110,7 @@ public static class HealthReport
 
     private static void JudgeMonitors(List<HealthFinding> findings, QuorumView quorum, MonitorPolicy policy)
     {
-        KeyValuePair<string, TimeSpan>[] skewed =
-        [
-            .. quorum
-                .Skews.Where(entry => entry.Value.Duration() > policy.ClockDriftAllowed)
-                .OrderBy(entry => entry.Key, StringComparer.Ordinal),
-        ];
-        Add(
-            findings,
-            HealthCodes.MonClockSkew,
-            $"clock skew on {string.Join(", ", skewed.Select(entry => "mon." + entry.Key))}",
-            [
-                .. skewed.Select(entry =>
-                    string.Create(
-                        CultureInfo.InvariantCulture,
-                        $"mon.{entry.Key}'s clock is {entry.Value.Duration().TotalSeconds:0.000} s "
-                            + $"{(entry.Value > TimeSpan.Zero ? "ahead of" : "behind")} mon.{quorum.Leader}'s"
-                    )
-                ),
-            ],
-            "let the nodes' clocks follow the same time servers (chrony, ntpd)"
-        );
+        quorum.Clocks.Judge(findings, quorum.Leader, policy.ClockDriftAllowed);
         string[] down = [.. quorum.Monitors.Except(quorum.InQuorum, StringComparer.Ordinal)];
         Add(
             findings,

@@ -11,7 +11,7 @@ internal sealed class QuorumStatus(
     MonitorRoster roster,
     PeerTable peers,
     RaftMessenger messenger,
-    ClockSkew clocks,
+    Func<Clocks.ClockHealth> clocks,
     ExposedDaemons exposed,
     BulletinExchange bulletins,
     HistoryGuard history,
@@ -73,9 +73,7 @@ internal sealed class QuorumStatus(
             Deliveries = Deliveries,
             LoginProviders = LoginProviders,
             Findings = findings,
-            Skews = clocks
-                .ByMonitor.Where(entry => roster.Monitors.Any(monitor => monitor.Id == entry.Key))
-                .ToDictionary(entry => roster.NameOf(entry.Key), entry => entry.Value),
+            Clocks = clocks(),
             IsRemovingMonitor = members.Voters.Concat(members.Learners).Any(node => roster.IsDropped(node.Value)),
             Levels = roster.Monitors.ToDictionary(
                 monitor => monitor.Name,

@@ -87,6 +87,11 @@ internal sealed class MonitorLink(OsdState state, ITransport transport, Random r
             Send(MessageType.MonitorPing, [1]);
         }
 
+        if (IsOpen)
+        {
+            state.Time.Tick(_connection!);
+        }
+
         bool gaveNoMap = IsOpen && _askedAt != TimeSpan.MaxValue && now - _askedAt > s_patience;
         if (gaveNoMap || (_connection is not null && _life.IsSilent(now)))
         {
@@ -113,6 +118,7 @@ internal sealed class MonitorLink(OsdState state, ITransport transport, Random r
         IsOpen = true;
         _openedAt = state.Now;
         _life.Heard(state.Now);
+        state.Time.Ask(connection);
         Subscribe();
         events.OnMonitorOpened();
     }
@@ -121,6 +127,12 @@ internal sealed class MonitorLink(OsdState state, ITransport transport, Random r
     {
         if (!state.IsRunning)
         {
+            return;
+        }
+
+        if (message.Type == MessageType.ClusterTimeReply)
+        {
+            state.Time.OnAnswer(connection, message.Body);
             return;
         }
 

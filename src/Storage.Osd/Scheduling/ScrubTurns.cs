@@ -11,7 +11,7 @@ internal sealed class ScrubTurns(OsdState state, HostedGroups groups)
     private TimeSpan _lookedAt = TimeSpan.FromDays(-1);
 
     /// <summary>The wall clock, in milliseconds since the Unix epoch.</summary>
-    public long UnixMilliseconds => state.Loop.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+    public long UnixMilliseconds => state.Time.Clock.GetUtcNow().ToUnixTimeMilliseconds();
 
     public bool TryReserve(PgId group)
     {

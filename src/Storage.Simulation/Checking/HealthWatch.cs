@@ -51,7 +51,7 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
 
                 // The simulated wall clocks always differ, and that warning must not stand in for others.
                 Require(
-                    health.Checks.Any(finding => !finding.Is(HealthCodes.MonClockSkew)),
+                    health.Checks.Any(finding => !finding.Code.Contains("CLOCK", StringComparison.Ordinal)),
                     $"health is OK, although for {verdict.TotalSeconds} s {wrong}"
                 );
             }

@@ -20,7 +20,7 @@ public sealed class VolumeStore
 
     /// <summary>Creates the store.</summary>
     /// <param name="client">The client.</param>
-    /// <param name="time">For times of creation.</param>
+    /// <param name="time">This machine's clocks. The time of day is taken from the client's monitors.</param>
     /// <param name="random">For volume ids.</param>
     /// <param name="authority">The monitors; null where no snapshots are taken or removed and no locks are
     /// used.</param>
@@ -28,11 +28,11 @@ public sealed class VolumeStore
     {
         _authority = authority;
         _client = client;
-        _time = time;
+        _time = client.TimeOn(time);
         _random = random;
     }
 
-    /// <summary>The clock that it was given.</summary>
+    /// <summary>The cluster's time, with the timers of the clock that it was given.</summary>
     [Experimental(NoPromise.Id)]
     public TimeProvider Time => _time;
 

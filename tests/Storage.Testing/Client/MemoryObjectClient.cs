@@ -44,6 +44,9 @@ public sealed class MemoryObjectClient : IObjectClient
 
     public ulong ClientId => 0xC11E27;
 
+    /// <summary>What the monitors say of the time; null lets everybody trust their own clock.</summary>
+    public ClusterClock? Clock { get; set; }
+
     /// <summary>Operations carried out.</summary>
     public long Operations { get; private set; }
 

@@ -12,6 +12,8 @@ public abstract class PassingClient(IObjectClient inner) : IObjectClient
 
     public ulong ClientId => inner.ClientId;
 
+    public ClusterClock? Clock => inner.Clock;
+
     protected IObjectClient Inner => inner;
 
     public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default) =>

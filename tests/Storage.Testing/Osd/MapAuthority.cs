@@ -36,6 +36,9 @@ public sealed class MapAuthority : IConnectionHandler
 
     public Dictionary<OsdId, OsdStatistics> Statistics { get; } = [];
 
+    /// <summary>What it says of the time; null for the loop's time, agreed.</summary>
+    public Func<TimeReading>? Time { get; set; }
+
     /// <summary>Reporters of silence needed to mark an OSD down.</summary>
     public int Reporters { get; set; } = 2;
 
@@ -95,6 +98,13 @@ public sealed class MapAuthority : IConnectionHandler
                 break;
             case MessageType.MonitorPing:
                 connection.Send(MessageType.MonitorPong, [1]);
+                break;
+            case MessageType.ClusterTime:
+                var time = new WireWriter();
+                TimeQuestion
+                    .Decode(message.Body)
+                    .Answer(time, Time?.Invoke() ?? new(TimeState.Agreed, _loop.TimeProvider.GetUtcNow()));
+                connection.Send(MessageType.ClusterTimeReply, time.WrittenSpan);
                 break;
             case MessageType.NewestEpoch:
                 var question = new WireReader(message.Body);

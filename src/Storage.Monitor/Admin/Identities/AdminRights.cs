@@ -74,6 +74,7 @@ internal static class AdminRights
             or "NodeDrain"
             or "NodesReaddress"
             or "MonAdd"
+            or "MonConfirmTime"
             or "MonRemove" => rights.IsAdmin,
             "NodeProbe" => rights.IsNode && NodeProbeRequest.Parser.ParseFrom(request).Name == who.Name,
             "DaemonCertify" => rights.IsNode && IsNewestOf(DaemonCertifyRequest.Parser.ParseFrom(request).Node),

@@ -1,0 +1,73 @@
+using Storage.Wire;
+
+namespace Storage.Cluster;
+
+/// <summary>How well the cluster's time is known. The numbers are on the wire.</summary>
+public enum TimeState : byte
+{
+    /// <summary>No monitor has told the time yet.</summary>
+    Unknown = 0,
+
+    /// <summary>The time is carried on from an earlier agreement, but no majority has confirmed it lately.</summary>
+    Unconfirmed = 1,
+
+    /// <summary>Most monitors' clocks agree with each other.</summary>
+    Agreed = 2,
+}
+
+/// <summary>What the monitors say of the time at one moment. Encoded, it is the state u8, and the other fields as
+/// ticks of 100 ns, i64 each.</summary>
+/// <param name="State">How well the time is known.</param>
+/// <param name="Kept">The time that the monitors keep. It runs evenly, and does not follow a leap of their clocks
+/// until that is accepted.</param>
+/// <param name="Leap">How far most monitors' clocks have leapt away from <paramref name="Kept"/>; zero if they have
+/// not.</param>
+/// <param name="Wait">How long it takes until that leap is accepted.</param>
+public readonly record struct TimeReading(
+    TimeState State,
+    DateTimeOffset Kept,
+    TimeSpan Leap = default,
+    TimeSpan Wait = default
+)
+{
+    // No clock of Linux shows a time after the year 2262. The limit keeps all sums within the calendar.
+    private const long MostTicks = 1000 * 365 * TimeSpan.TicksPerDay;
+
+    /// <summary>Whether a clock can show this number of ticks since the year 1.</summary>
+    public static bool IsTime(long ticks) =>
+        ticks > DateTimeOffset.UnixEpoch.UtcTicks - MostTicks && ticks < DateTimeOffset.UnixEpoch.UtcTicks + MostTicks;
+
+    /// <summary>Reads a length of time in ticks.</summary>
+    /// <exception cref="MalformedDataException">The bytes end, or it is longer than 1000 years.</exception>
+    public static TimeSpan ReadSpan(ref WireReader reader) =>
+        reader.ReadInt64() is > -MostTicks and < MostTicks and var ticks
+            ? new TimeSpan(ticks)
+            : throw new MalformedDataException("a length of time exceeds 1000 years");
+
+    /// <summary>Reads a reading.</summary>
+    /// <exception cref="MalformedDataException">The bytes are no reading.</exception>
+    public static TimeReading Decode(ref WireReader reader)
+    {
+        (var state, long kept) = ((TimeState)reader.ReadByte(), reader.ReadInt64());
+        (TimeSpan leap, TimeSpan wait) = (ReadSpan(ref reader), ReadSpan(ref reader));
+        return state <= TimeState.Agreed && IsTime(kept) && IsTime(kept + leap.Ticks) && wait >= TimeSpan.Zero
+            ? new TimeReading(state, new DateTimeOffset(kept, TimeSpan.Zero), leap, wait)
+            : throw new MalformedDataException("a reading of the cluster's time is out of range");
+    }
+
+    /// <summary>Writes the reading.</summary>
+    public void Encode(WireWriter writer)
+    {
+        writer.WriteByte((byte)State);
+        writer.WriteInt64(Kept.UtcTicks);
+        writer.WriteInt64(Leap.Ticks);
+        writer.WriteInt64(Wait.Ticks);
+    }
+
+    /// <summary>How far a wall clock is ahead. During a leap nobody knows which of the two times is right, so the
+    /// nearer one counts.</summary>
+    public TimeSpan ErrorOf(DateTimeOffset clock) =>
+        State == TimeState.Unknown ? TimeSpan.Zero
+        : (clock - Kept).Duration() <= (clock - Kept - Leap).Duration() ? clock - Kept
+        : clock - Kept - Leap;
+}

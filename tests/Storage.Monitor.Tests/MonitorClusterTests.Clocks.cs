@@ -1,0 +1,219 @@
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Rpc.Admin;
+using Storage.Tests.Kit.Reactor;
+using Xunit;
+
+namespace Storage.Monitor.Tests;
+
+// The cluster's time, while wall clocks are set.
+public sealed partial class MonitorClusterTests
+{
+    private static readonly TimeSpan s_step = TimeSpan.FromDays(40);
+
+    private DateTimeOffset TrueTime => _loop.TimeProvider.GetUtcNow();
+
+    [Theory]
+    [InlineData(true, 40)]
+    [InlineData(true, -40)]
+    [InlineData(false, 40)]
+    [InlineData(false, -40)]
+    public void OneMonitorsWrongClockIsOutvotedAndNamed(bool leads, int days)
+    {
+        Node wrong = _nodes.First(node => node.Daemon!.IsLeader == leads);
+        using ObjectClient client = ClientOf(wrong);
+        wrong.Clock!.Ahead = TimeSpan.FromDays(days);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+
+        AssertTrusted(TimeOf(client), TrueTime);
+        Assert.All(_nodes, node => AssertNear(TrueTime, node.Daemon!.Clock.GetUtcNow()));
+        Assert.Contains("this machine's clock", wrong.Daemon!.Clock.Judge().Doubt, StringComparison.Ordinal);
+        Assert.Equal(["CLOCK_WRONG", "MON_CLOCK_SKEW"], ClockChecks().Keys);
+        Assert.All(ClockChecks().Values, text => Assert.EndsWith(Named(text), text, StringComparison.Ordinal));
+
+        // A start with the wrong clock changes nothing either, also if all monitors start.
+        _nodes.ForEach(Kill);
+        _nodes.ForEach(Start);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        AssertTrusted(TimeOf(client), TrueTime);
+
+        string Named(string text) =>
+            $"mon.{wrong.Options.Self.Name}"
+            + (text.StartsWith("clock skew", StringComparison.Ordinal) ? "" : " is wrong");
+    }
+
+    [Fact]
+    public void AClientGoesByTheMonitorsFromItsFirstMapOnAndDestroysNothingWithAWrongClock()
+    {
+        _loop.RunFor(TimeSpan.FromSeconds(3));
+        using ObjectClient client = ClientOf(_nodes[0]);
+        var machine = new SteppedClock(_loop.TimeProvider) { Ahead = -s_step };
+        TimeProvider time = client.TimeOn(machine);
+        Assert.Contains("no monitor has told", time.Judge().Doubt, StringComparison.Ordinal);
+        Assert.True(_loop.RunUntil(() => client.Map is not null, TimeSpan.FromSeconds(1)));
+
+        AssertNear(TrueTime, time.GetUtcNow());
+        Assert.Contains("h behind the cluster's time", time.Judge().Doubt, StringComparison.Ordinal);
+        Assert.False(time.Judge().HasReached(TrueTime - s_step));
+        machine.Ahead = TimeSpan.FromMinutes(4);
+        AssertTrusted(time, TrueTime);
+    }
+
+    [Fact]
+    public void WithoutAQuorumTheTimeRunsOnAndNothingExpires()
+    {
+        using ObjectClient client = ClientOf(_nodes[0]);
+        _loop.RunFor(TimeSpan.FromSeconds(5));
+        Kill(_nodes[1]);
+        Kill(_nodes[2]);
+        _nodes[0].Clock!.Ahead = s_step;
+        _loop.RunFor(TimeSpan.FromSeconds(30));
+        AssertNear(TrueTime, TimeOf(client).GetUtcNow());
+        Assert.Contains("no majority", TimeOf(client).Judge().Doubt, StringComparison.Ordinal);
+
+        // Two monitors that disagree have a quorum, but no majority for a time. The kept time shows who is wrong.
+        Start(_nodes[1]);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        AssertNear(TrueTime, _nodes[1].Daemon!.Clock.GetUtcNow());
+        Assert.Contains("no majority", TimeOf(client).Judge().Doubt, StringComparison.Ordinal);
+        Assert.Equal(["CLOCK_DISPUTED", "CLOCK_WRONG", "MON_CLOCK_SKEW"], ClockChecks().Keys);
+        Assert.Equal("the clock of mon.a is wrong", ClockChecks()["CLOCK_WRONG"]);
+
+        Start(_nodes[2]);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        AssertTrusted(TimeOf(client), TrueTime);
+
+        _nodes.ForEach(Kill);
+        _loop.RunFor(TimeSpan.FromSeconds(61));
+        Assert.Contains("no majority", TimeOf(client).Judge().Doubt, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(3, false, 40)]
+    [InlineData(3, true, 40)]
+    [InlineData(3, true, -40)]
+    [InlineData(1, false, 40)]
+    [InlineData(1, false, -40)]
+    [InlineData(1, true, 40)]
+    public void AfterALeapOfAllClocksNothingExpiresUntilAnOperatorConfirmsIt(int monitors, bool whileOff, int days)
+    {
+        ShrinkTo(monitors);
+        TimeSpan leap = TimeSpan.FromDays(days);
+        using ObjectClient client = ClientOf(_nodes[0]);
+        var leapt = new SteppedClock(_loop.TimeProvider) { Ahead = leap };
+        _loop.RunFor(TimeSpan.FromSeconds(5));
+        _nodes.Where(_ => whileOff).ToList().ForEach(Kill);
+        _nodes.ForEach(node => node.Clock!.Ahead = leap);
+        _nodes.Where(_ => whileOff).ToList().ForEach(Start);
+        Assert.False(
+            _loop.RunUntil(() => client.TimeOn(leapt).Judge().Doubt is null, TimeSpan.FromSeconds(20)),
+            "the leapt time was trusted"
+        );
+
+        Assert.Equal(["CLOCK_LEAP"], ClockChecks().Keys);
+        Assert.Contains("confirm-time", TimeOf(client).Judge().Doubt, StringComparison.Ordinal);
+        AssertNear(TrueTime, TimeOf(client).GetUtcNow());
+        AssertNear(days > 0 ? TrueTime + leap : TrueTime, client.TimeOn(leapt).GetUtcNow());
+
+        // The wait outlives all monitors.
+        _nodes.ForEach(Kill);
+        _nodes.ForEach(Start);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        Assert.Equal(["CLOCK_LEAP"], ClockChecks().Keys);
+
+        Assert.True(Ask(_nodes[0], "MonConfirmTime", new MonConfirmTimeRequest(), ChangeReply.Parser).Changed);
+        Assert.False(Ask(_nodes[0], "MonConfirmTime", new MonConfirmTimeRequest(), ChangeReply.Parser).Changed);
+        _nodes.ForEach(Kill);
+        _nodes.ForEach(Start);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        AssertTrusted(client.TimeOn(leapt), TrueTime + leap);
+
+        // Now the client's own clock is the one that is left behind.
+        Assert.Equal(["CLOCK_WRONG"], ClockChecks().Keys);
+        Assert.Contains("a client at", ClockChecks()["CLOCK_WRONG"], StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void ALeapEndsWhenTheClocksReturnOrWhenItsWaitIsOver()
+    {
+        var wait = new ConfigSetRequest
+        {
+            Section = "mon",
+            Key = "mon_clock_leap_wait",
+            Value = "60s",
+        };
+        AskRaw(_nodes[0], "ConfigSet", Google.Protobuf.MessageExtensions.ToByteArray(wait));
+        _loop.RunFor(TimeSpan.FromSeconds(3));
+        _nodes.ForEach(node => node.Clock!.Ahead = s_step);
+        _loop.RunFor(TimeSpan.FromSeconds(45));
+        _nodes.ForEach(node => node.Clock!.Ahead = TimeSpan.Zero);
+        _loop.RunFor(TimeSpan.FromSeconds(10));
+        Assert.Empty(ClockChecks());
+        AssertTrusted(_nodes[0].Daemon!.Clock, TrueTime);
+
+        _nodes.ForEach(node => node.Clock!.Ahead = s_step);
+        _loop.RunFor(TimeSpan.FromSeconds(30));
+        Kill(Leader()!); // the next leader knows how long is left
+        _loop.RunFor(TimeSpan.FromSeconds(25));
+        Assert.NotNull(Leader()!.Daemon!.Clock.Judge().Doubt);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        AssertTrusted(Leader()!.Daemon!.Clock, TrueTime + s_step);
+    }
+
+    [Fact]
+    public void ManySmallStepsOfALoneMonitorsClockAddUpToALeap()
+    {
+        ShrinkTo(1);
+        for (int i = 0; i < 20; i++)
+        {
+            _nodes[0].Clock!.Ahead += TimeSpan.FromMinutes(4);
+            _loop.RunFor(TimeSpan.FromSeconds(1));
+            Assert.False(_nodes[0].Daemon!.Clock.Judge().HasReached(TrueTime.AddSeconds(1)));
+        }
+
+        Assert.Equal(["CLOCK_LEAP"], ClockChecks().Keys);
+    }
+
+    private static TimeProvider TimeOf(IObjectClient client) => client.Clock!;
+
+    private static void AssertNear(DateTimeOffset expected, DateTimeOffset found) =>
+        Assert.InRange(found, expected.AddMinutes(-1), expected.AddSeconds(1));
+
+    private static void AssertTrusted(TimeProvider time, DateTimeOffset expected)
+    {
+        Assert.Null(time.Judge().Doubt);
+        AssertNear(expected, time.Judge().Now);
+    }
+
+    private SortedDictionary<string, string> ClockChecks() =>
+        new(
+            Ask(Leader()!, "Status", new StatusRequest(), StatusReply.Parser)
+                .Checks.Where(check => check.Code.Contains("CLOCK", StringComparison.Ordinal))
+                .ToDictionary(check => check.Code, check => check.Summary),
+            StringComparer.Ordinal
+        );
+
+    private ObjectClient ClientOf(Node node) =>
+        new(
+            _loop,
+            _network.CreateTransport("client", new PeerIdentity(EntityKind.Client, 5, 5), Fsid),
+            new ClientOptions { MonitorAddresses = [node.Options.Self.Address], ClientId = 5 },
+            _random
+        );
+
+    private void ShrinkTo(int monitors)
+    {
+        while (_nodes.Count > monitors)
+        {
+            Node gone = _nodes[^1];
+            Ask(_nodes[0], "MonRemove", new MonRemoveRequest { Name = gone.Options.Self.Name }, ChangeReply.Parser);
+            AwaitVoters(_nodes.Count - 1, except: gone);
+            Kill(gone);
+            gone.Storage.Dispose();
+            _nodes.Remove(gone);
+        }
+
+        _loop.RunFor(TimeSpan.FromSeconds(3));
+    }
+}
