@@ -14,15 +14,17 @@ public sealed class ExpiredBackups(Repository repository)
 
     private static readonly TimeSpan s_longestDelay = TimeSpan.FromDays(1);
 
-    /// <summary>Removes those of some backups of one volume that no rule keeps.</summary>
+    /// <summary>Removes those of some backups of one volume that no rule keeps; see
+    /// <see cref="Retention.FindExpired"/> for their order and the horizon.</summary>
     /// <returns>Those that were removed.</returns>
     public async Task<IReadOnlyList<BackupName>> ExpireAsync(
         IReadOnlyList<BackupName> backups,
         Retention rules,
+        DateTimeOffset horizon,
         CancellationToken cancellation
     )
     {
-        IReadOnlyList<BackupName> expired = rules.FindExpired(backups);
+        IReadOnlyList<BackupName> expired = rules.FindExpired(backups, backup => backup.Time, horizon);
         foreach (BackupName backup in expired)
         {
             await RemoveAsync(backup, cancellation);
@@ -42,14 +44,18 @@ public sealed class ExpiredBackups(Repository repository)
         await repository.RemoveAsync(backup, cancellation);
     }
 
-    /// <summary>Whether a backup has waited for a day, or as many have expired as are left.</summary>
+    /// <summary>Whether a backup has waited for a day, or as many have expired as are left. A note that a wrong clock
+    /// has dated ahead may be of any age.</summary>
     public async Task<bool> IsCollectionDueAsync(CancellationToken cancellation)
     {
         List<string> waiting = await ListAsync(cancellation);
         string dayAgo = Folder + BackupName.TimeText(repository.Time.GetUtcNow() - s_longestDelay);
+        string dayAhead = Folder + BackupName.TimeText(repository.Time.GetUtcNow() + s_longestDelay);
         return waiting.Count > 0
             && (
-                waiting.Exists(key => string.CompareOrdinal(key, dayAgo) < 0)
+                waiting.Exists(key =>
+                    string.CompareOrdinal(key, dayAgo) < 0 || string.CompareOrdinal(key, dayAhead) > 0
+                )
                 || !await repository
                     .Bucket.ListAsync(BackupName.Folder, cancellation)
                     .Skip(waiting.Count)

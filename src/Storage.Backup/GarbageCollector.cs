@@ -259,7 +259,7 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
                 repository.Vault.Open(key, bytes, 1 << 10),
                 BackupJson.Default.DateTimeOffset
             );
-            TimeSpan age = repository.Time.GetUtcNow() - ended;
+            TimeSpan age = await AgeOfAsync(key, ended, cancellation);
             if (left is not null && (isConfirmed || age >= s_keepUnfinished)) // until then it may yet be confirmed
             {
                 await repository.RemoveAsync(left, cancellation);
@@ -277,6 +277,20 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
         }
 
         return unfinished;
+    }
+
+    // If a mark went early, its session could wake, find no mark, and finish a backup whose chunks are gone. So the
+    // clocks of the mark's writer and of this machine do not decide alone: the store's clock has to agree.
+    private async Task<TimeSpan> AgeOfAsync(string mark, DateTimeOffset ended, CancellationToken cancellation)
+    {
+        TimeSpan own = repository.Time.GetUtcNow() - ended;
+        if (own >= TimeSpan.Zero && own < s_keepUnfinished)
+        {
+            return own;
+        }
+
+        StoreDates dates = await repository.Bucket.ReadDatesAsync(mark, cancellation);
+        return dates.Now - dates.Written is { } stores && (stores < own || own < TimeSpan.Zero) ? stores : own;
     }
 
     private async Task<bool> IsWholeAsync(BackupName backup, HashSet<ChunkName> stored, CancellationToken cancellation)

@@ -1,11 +1,21 @@
 namespace Storage.Backup;
 
+/// <summary>Times by a store's own clock; each is null if the store does not tell it.</summary>
+/// <param name="Now">When the store answered.</param>
+/// <param name="Written">When an object was last written.</param>
+public readonly record struct StoreDates(DateTimeOffset? Now, DateTimeOffset? Written);
+
 /// <summary>Named pieces of data in some store, which shows at once what was written or removed.</summary>
 public interface IBucket
 {
     /// <summary>Reads an object.</summary>
     /// <returns>Its content; null if there is none.</returns>
     Task<byte[]?> TryReadAsync(string name, CancellationToken cancellation);
+
+    /// <summary>Asks the store's clock about an object, as a second opinion beside this machine's.</summary>
+    /// <returns>No times if there is no such object.</returns>
+    Task<StoreDates> ReadDatesAsync(string name, CancellationToken cancellation) =>
+        Task.FromResult(default(StoreDates));
 
     /// <summary>Writes an object, all of it or nothing.</summary>
     Task WriteAsync(string name, byte[] content, CancellationToken cancellation);

@@ -12,32 +12,42 @@ public sealed record Retention(int Last, int Hourly, int Daily, int Weekly, int 
     /// <summary>It says nothing: all stay.</summary>
     public bool KeepsAll => this is (0, 0, 0, 0, 0);
 
-    /// <summary>Chooses those that go.</summary>
-    /// <param name="backups">All of one volume.</param>
-    internal IReadOnlyList<BackupName> FindExpired(IReadOnlyList<BackupName> backups) =>
-        FindExpired(backups, backup => backup.Time);
-
-    /// <summary>The same for other things that were made at times, such as snapshots.</summary>
-    public IReadOnlyList<T> FindExpired<T>(IReadOnlyList<T> backups, Func<T, DateTimeOffset> timeOf)
+    /// <summary>Chooses the backups or snapshots that go. If their dates contradict their order, a clock was wrong, and
+    /// nobody knows when. So the rules are applied by order and by date, and what either keeps stays.</summary>
+    /// <param name="made">All of one volume, in the order in which they were made.</param>
+    /// <param name="timeOf">Gives the date of one.</param>
+    /// <param name="horizon">One with a later date stays, and displaces no other; null for no such limit.</param>
+    public IReadOnlyList<T> FindExpired<T>(
+        IReadOnlyList<T> made,
+        Func<T, DateTimeOffset> timeOf,
+        DateTimeOffset? horizon = null
+    )
     {
-        if (KeepsAll)
-        {
-            return [];
-        }
+        T[] counted = KeepsAll ? [] : [.. made.Where(one => !(timeOf(one) > horizon))];
+        T[] newestFirst = [.. Enumerable.Reverse(counted)];
+        HashSet<T> kept =
+        [
+            .. FindKept(newestFirst, timeOf),
+            .. FindKept([.. newestFirst.OrderByDescending(timeOf)], timeOf),
+        ];
+        return [.. counted.Where(one => !kept.Contains(one))];
+    }
 
-        T[] newestFirst = [.. backups.OrderByDescending(timeOf)];
-        var kept = new HashSet<T>(newestFirst.Take(Math.Max(1, Last)));
+    private IEnumerable<T> FindKept<T>(T[] newestFirst, Func<T, DateTimeOffset> timeOf)
+    {
+        return
+        [
+            .. newestFirst.Take(Math.Max(1, Last)),
+            // An hour that the clocks repeat counts twice.
+            .. Keep(Hourly, time =>
+                (time.UtcTicks + (time.Offset.Ticks % TimeSpan.TicksPerHour)) / TimeSpan.TicksPerHour
+            ),
+            .. Keep(Daily, time => time.Ticks / TimeSpan.TicksPerDay),
+            .. Keep(Weekly, time => (ISOWeek.GetYear(time.DateTime) * 100) + ISOWeek.GetWeekOfYear(time.DateTime)),
+            .. Keep(Monthly, time => (time.Year * 100) + time.Month),
+        ];
 
-        // An hour that the clocks repeat counts twice.
-        Keep(Hourly, time => (time.UtcTicks + (time.Offset.Ticks % TimeSpan.TicksPerHour)) / TimeSpan.TicksPerHour);
-        Keep(Daily, time => time.Ticks / TimeSpan.TicksPerDay);
-        Keep(Weekly, time => (ISOWeek.GetYear(time.DateTime) * 100) + ISOWeek.GetWeekOfYear(time.DateTime));
-        Keep(Monthly, time => (time.Year * 100) + time.Month);
-        return [.. backups.Where(backup => !kept.Contains(backup))];
-
-        void Keep(int count, Func<DateTimeOffset, long> periodOf) =>
-            kept.UnionWith(
-                newestFirst.DistinctBy(backup => periodOf(TimeZoneInfo.ConvertTime(timeOf(backup), Zone))).Take(count)
-            );
+        IEnumerable<T> Keep(int count, Func<DateTimeOffset, long> periodOf) =>
+            newestFirst.DistinctBy(one => periodOf(TimeZoneInfo.ConvertTime(timeOf(one), Zone))).Take(count);
     }
 }

@@ -174,6 +174,21 @@ public sealed class S3Bucket : IBucket, IDisposable
     }
 
     /// <inheritdoc/>
+    public async Task<StoreDates> ReadDatesAsync(string name, CancellationToken cancellation)
+    {
+        try
+        {
+            var request = new StoreRequest(HttpMethod.Head, _prefix + name);
+            HttpResponseMessage answer = (await _client.SendAsync(request, cancellation)).Message;
+            return new StoreDates(answer.Headers.Date, answer.Content.Headers.LastModified);
+        }
+        catch (StoreException error)
+        {
+            return error.IsNotFound ? default : throw Failed(name, error);
+        }
+    }
+
+    /// <inheritdoc/>
     public async Task WriteAsync(string name, byte[] content, CancellationToken cancellation)
     {
         try

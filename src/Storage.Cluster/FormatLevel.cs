@@ -178,6 +178,9 @@ public static class FormatLevel
     /// admin request by its sender and content too, so that older ones would not recognise its repetition.</summary>
     public const byte LateRepetitions = NamedLosses;
 
+    /// <summary>Gateways bring back a schedule that a wrong clock has put off.</summary>
+    public const byte SchedulesReturn = NamedLosses;
+
     /// <summary>Monitors tell the time to whoever asks; older ones would hang up. They also keep a record of it, which
     /// older ones would leave stale.</summary>
     public const byte ClusterTime = NamedLosses;

@@ -16,6 +16,9 @@ public sealed record MirrorSite(
     Func<MirrorPeer, IPeerLink> Connect
 )
 {
+    /// <summary>The cluster's time, with the timers of the clock that the site was given.</summary>
+    public TimeProvider Time { get; init; } = Client.TimeOn(Time);
+
     /// <summary>The pace of exclusive locks.</summary>
     public VolumeLockTimes Times { get; init; } = new();
 

@@ -1,3 +1,5 @@
+using Storage.Cluster;
+
 namespace Storage.Mirror;
 
 /// <summary>How a mirror stands.</summary>
@@ -24,8 +26,9 @@ public sealed record MirrorStatus(MirrorRecord Own, SiteState? Site, DateTimeOff
     /// <summary>As <see cref="Age"/>, but without a copy from the mirror's beginning.</summary>
     public TimeSpan Exposure => Age ?? Now - Own.Created;
 
-    /// <summary>Whether the copy is further behind than was promised.</summary>
-    public bool IsLate => Exposure > Own.Plan.Promise;
+    /// <summary>Whether the copy is further behind than was promised. A copy that a wrong clock has dated ahead may be
+    /// of any age.</summary>
+    public bool IsLate => Exposure > Own.Plan.Promise || Exposure < -ClusterClock.Tolerance;
 
     /// <summary>Of moments that are taken and have not arrived.</summary>
     public long? BytesLeft =>

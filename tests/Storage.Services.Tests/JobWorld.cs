@@ -1,7 +1,9 @@
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Reactor;
 using Xunit;
 using static Storage.Tests.Kit.Block.VolumeWorld;
 
@@ -77,11 +79,19 @@ internal sealed class JobWorld
             name
         );
 
-    /// <summary>A process whose clock is ahead.</summary>
+    /// <summary>A process that takes another time for the cluster's, as one of release 1.5 with a wrong clock does.
+    /// </summary>
     public ClusterServices Ahead(TimeSpan by)
     {
+        var wrong = new SteppedClock(Store.Time) { Ahead = by };
+        return On(new ClusterClock(wrong, () => new TimeReading(TimeState.Agreed, wrong.GetUtcNow())));
+    }
+
+    /// <summary>A process on a machine with a clock of its own. The monitors tell it the right time.</summary>
+    public ClusterServices On(TimeProvider machine)
+    {
         VolumeStore store = Volumes.NewStore();
-        return Process(new VolumeStore(store.Client, new WrongClock(store.Time, by), store.Random, store.Authority));
+        return Process(new VolumeStore(store.Client, machine, store.Random, store.Authority));
     }
 
     /// <summary>Runs a command that is killed after some steps; true if it has ended before that.</summary>
@@ -186,18 +196,6 @@ internal sealed class JobWorld
         await Storage.Volumes.LookUps.OrNullAsync(Store.GetAsync(Name(name)));
 
     public void Run(Func<Task> test) => Volumes.Run(test);
-
-    private sealed class WrongClock(TimeProvider right, TimeSpan ahead) : TimeProvider
-    {
-        public override long TimestampFrequency => right.TimestampFrequency;
-
-        public override DateTimeOffset GetUtcNow() => right.GetUtcNow() + ahead;
-
-        public override long GetTimestamp() => right.GetTimestamp();
-
-        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
-            right.CreateTimer(callback, state, dueTime, period);
-    }
 
     internal sealed class RunningGateway : IAsyncDisposable
     {

@@ -3,6 +3,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Messaging;
+using Storage.Tests.Kit.Reactor;
 using Storage.Volumes;
 using Xunit;
 using static Storage.Services.Tests.TenantCallers;
@@ -159,6 +160,65 @@ public sealed class ScheduleTests
             await NextRunAsync();
             string last = (await NextRunAsync()).LastSnapshot;
             Assert.Equal([future, last], await _world.Volumes.SnapshotsAsync("disk"));
+        });
+
+    [Theory]
+    [InlineData("", 400)]
+    [InlineData("* * * * *", 400)]
+    [InlineData("", -400)]
+    public void AScheduleGoesOnAfterAWrongClockAndKeepsItsGoodSnapshots(string cron, int days) =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await CreateAsync(new(Request()) { Cron = cron, EverySeconds = cron.Length > 0 ? 0 : 60 });
+            await RunAtAsync(TimeSpan.FromMinutes(1));
+            string good = await RunAtAsync(TimeSpan.FromMinutes(2));
+            string misdated = await RunAtAsync(TimeSpan.FromDays(days));
+            Assert.Contains(good, await _world.Volumes.SnapshotsAsync("disk"));
+
+            await _world.FillAsync("disk", 2);
+            string newest = await RunAtAsync(TimeSpan.FromMinutes(3));
+            Assert.Equal([good, misdated, newest], await _world.Volumes.SnapshotsAsync("disk"));
+            await _world.ExpectAsync($"disk@{newest}", 2);
+        });
+
+    [Fact]
+    public void ASnapshotThatAWrongClockHasNamedDoesNotPassForTheRunOfThatTime() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await CreateAsync(new(Request()) { EverySeconds = 3600 });
+            await RunAtAsync(TimeSpan.Zero);
+            await RunAtAsync(TimeSpan.FromHours(1));
+            foreach (int hour in (int[])[0, 1])
+            {
+                await _world.FillAsync("disk", 2 + hour);
+                await _world.ExpectAsync($"disk@{await RunAtAsync(TimeSpan.FromHours(hour))}", 2 + hour);
+            }
+        });
+
+    [Theory]
+    [InlineData(40)]
+    [InlineData(-40)]
+    public void AGatewayWithAWrongClockTakesSnapshotsOnTimeAndRemovesNone(int days) =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await CreateAsync(Request());
+            var machine = new SteppedClock(_world.Store.Time) { Ahead = TimeSpan.FromDays(days) };
+            await using var gateway = _world.Start(_world.On(machine));
+            for (int run = 0; run < 4; run++)
+            {
+                await NextRunAsync();
+            }
+
+            Assert.Equal(4, (await _world.Volumes.SnapshotsAsync("disk")).Count());
+            Assert.Contains("this machine's clock is 40d", (await GetAsync()).Error, StringComparison.Ordinal);
+            Assert.Empty((await OverdueAsync()).Missed);
+
+            machine.Ahead = TimeSpan.Zero;
+            Assert.False((await NextRunAsync()).HasError);
+            Assert.Equal(2, (await _world.Volumes.SnapshotsAsync("disk")).Count());
         });
 
     [Fact]
@@ -366,5 +426,12 @@ public sealed class ScheduleTests
             now = before;
         await _world.UntilAsync(async () => (now = await GetAsync(name)).LastRun != before.LastRun);
         return now;
+    }
+
+    // One run at a gateway that believes in a time. Returns its snapshot.
+    private async Task<string> RunAtAsync(TimeSpan ahead)
+    {
+        await using var gateway = _world.Start(_world.Ahead(ahead));
+        return (await NextRunAsync()).LastSnapshot;
     }
 }

@@ -55,9 +55,12 @@ public sealed class UsageLedger(IObjectClient client, string writer)
     private const byte FormatVersion = 1;
     private const int WrittenAtOnce = 500;
 
-    private readonly Dictionary<(long Pool, UsageKey Key), UsageCounts> _sums = [];
-    private readonly HashSet<(long Pool, UsageKey Key)> _unwritten = [];
+    private readonly Dictionary<(long Pool, UsageKey Key, int Life), UsageCounts> _sums = [];
+    private readonly HashSet<(long Pool, UsageKey Key, int Life)> _unwritten = [];
     private long _newestHour;
+
+    // How often the clock was set back by more than an hour.
+    private int _life;
 
     /// <summary>What all gateways have written in a pool, added up.</summary>
     public static async Task<IEnumerable<KeyValuePair<UsageKey, UsageCounts>>> ReadAsync(
@@ -92,11 +95,16 @@ public sealed class UsageLedger(IObjectClient client, string writer)
     /// <summary>Adds to the sum of a key, in memory until the ledger is written.</summary>
     public void Add(long pool, UsageKey key, UsageCounts more)
     {
-        // A clock that is set back must not begin a sum again that was written and forgotten.
+        // After the clock was set back, a sum of that hour may have been written and forgotten. The new one must not
+        // replace it, so it goes under another writer's name.
+        if (key.Hour < _newestHour - 1)
+        {
+            (_life, _newestHour) = (_life + 1, key.Hour);
+        }
+
         _newestHour = Math.Max(_newestHour, key.Hour);
-        key = key with { Hour = Math.Max(key.Hour, _newestHour - 1) };
-        _sums[(pool, key)] = _sums.GetValueOrDefault((pool, key)).Plus(more);
-        _unwritten.Add((pool, key));
+        _sums[(pool, key, _life)] = _sums.GetValueOrDefault((pool, key, _life)).Plus(more);
+        _unwritten.Add((pool, key, _life));
     }
 
     /// <summary>Writes what has changed. What cannot be written is kept for the next time.</summary>
@@ -105,20 +113,20 @@ public sealed class UsageLedger(IObjectClient client, string writer)
     {
         ResultCode failure = ResultCode.Ok;
         foreach (
-            (long Pool, UsageKey Key)[] some in _unwritten
+            (long Pool, UsageKey Key, int Life)[] some in _unwritten
                 .GroupBy(entry => entry.Pool)
                 .SelectMany(pool => pool.Chunk(WrittenAtOnce))
                 .ToArray()
         )
         {
             var operation = new ObjectOperation();
-            foreach ((long pool, UsageKey key) in some)
+            foreach ((long pool, UsageKey key, int life) in some)
             {
-                string last = key.Tenure is null ? writer : $"{writer}@{key.Tenure}";
+                string last = writer + (life == 0 ? "" : $"+{life}") + (key.Tenure is null ? "" : $"@{key.Tenure}");
                 operation.Add(
                     OperationCode.SetOmap,
                     key: Encoding.UTF8.GetBytes($"{key.Hour:D8}\t{key.Kind}\t{key.Owner}\t{key.Name}\t{last}"),
-                    value: Encode(_sums[(pool, key)])
+                    value: Encode(_sums[(pool, key, life)])
                 );
             }
 
@@ -140,8 +148,8 @@ public sealed class UsageLedger(IObjectClient client, string writer)
         }
 
         foreach (
-            (long, UsageKey) past in _sums
-                .Keys.Where(entry => entry.Key.Hour < _newestHour - 1)
+            (long, UsageKey, int) past in _sums
+                .Keys.Where(entry => entry.Life < _life || entry.Key.Hour < _newestHour - 1)
                 .Except(_unwritten)
                 .ToArray()
         )

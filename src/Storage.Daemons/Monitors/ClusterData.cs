@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Hosting;
 using Storage.Observability;
 using Storage.S3.Sts;
@@ -30,6 +31,8 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
 
     internal Census? LastCensus { get; private set; }
 
+    private TimeProvider Time { get; } = client.TimeOn(TimeProvider.System);
+
     /// <summary>Adds up the records of usage of a month, as <c>storage usage</c> does.</summary>
     /// <exception cref="SilentPoolException">A pool for volumes does not answer.</exception>
     public Task<List<Contracts.BillRow>> MakeBillAsync(
@@ -48,15 +51,22 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
 
     /// <summary>Writes the records of the hours that are over. The space of a pool that stays silent is not billed for
     /// them: hours that are made up later would have the sizes of that later time, in every pool.</summary>
-    internal async Task CloseHoursAsync(DateTimeOffset now, CancellationToken cancellation)
+    /// <exception cref="OperatorException">The time is in doubt. The ledgers keep their counts meanwhile.</exception>
+    internal async Task CloseHoursAsync(TimeSpan lateBy, CancellationToken cancellation)
     {
+        (DateTimeOffset now, string? doubt) = Time.Judge();
+        if (doubt is not null)
+        {
+            throw new OperatorException($"no hour of usage is closed, because {doubt}.");
+        }
+
         VolumeStore volumes = NewStore();
         using var round = new PoolRound(volumes, s_closingPatience) { LimitsListings = true };
         var pools = new BilledPools(volumes, round, Warn);
 
         // The last census may be a day old, and would bill what was removed since.
         var archive = new UsageArchive(client, Buckets, token => CountAnewAsync(pools, token)) { Pools = pools };
-        await archive.CloseAsync(now, cancellation);
+        await archive.CloseAsync(now - lateBy, cancellation);
         foreach (string pool in round.Unread)
         {
             Warn($"pool {pool} does not answer, so its space is not billed for the last hour");
@@ -75,7 +85,7 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
                 patience.CancelAfter(s_poolPatience);
                 try
                 {
-                    return await OverdueWork.FindAsync(client, pool, DateTimeOffset.UtcNow, grace, patience.Token);
+                    return await OverdueWork.FindAsync(client, pool, Time.GetUtcNow(), grace, patience.Token);
                 }
                 catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
                 {
@@ -99,7 +109,7 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
     /// it.</summary>
     internal async Task<Census> CountAsync(CancellationToken cancellation)
     {
-        if (LastCensus is { } last && (DateTimeOffset.UtcNow - last.Time).Duration() < _rest)
+        if (LastCensus is { } last && (Time.GetUtcNow() - last.Time).Duration() < _rest)
         {
             return last;
         }

@@ -93,6 +93,10 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             Describe = failure => Failures.Describe(failure) ?? failure.Message,
         };
 
+    // A cluster that a wrong clock has founded in the future is not young for years.
+    private TimeSpan Age =>
+        (daemon.Clock.GetUtcNow() - DateTimeOffset.FromUnixTimeMilliseconds(Map.CreatedUnixMilliseconds)).Duration();
+
     internal ScrapeTargets Targets { get; } = new();
 
     /// <summary>How to reach the cluster from here.</summary>
@@ -289,7 +293,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     private async Task PollUncountedAsync(CancellationToken cancellation)
     {
         List<string> names =
-            daemon.IsLeader && AgeAt(DateTimeOffset.UtcNow) > UncountedBuckets.Patience
+            daemon.IsLeader && Age > UncountedBuckets.Patience
                 ? await (await OpenDataAsync(cancellation)).Buckets.ListUncountedAsync(cancellation)
                 : [];
         daemon.UncountedBuckets = daemon.UncountedBuckets.With(names, Stopwatch.GetElapsedTime(0));
@@ -298,10 +302,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     // In a younger cluster no schedule can have been missed.
     private async Task PollJobsAsync(CancellationToken cancellation)
     {
-        bool looks =
-            daemon.IsLeader
-            && Map.Level >= FormatLevel.OperatorObjects
-            && AgeAt(DateTimeOffset.UtcNow) > s_scheduleGrace;
+        bool looks = daemon.IsLeader && Map.Level >= FormatLevel.OperatorObjects && Age > s_scheduleGrace;
         OverdueWork[] found = looks
             ? await (await OpenDataAsync(cancellation)).FindOverdueAsync(s_scheduleGrace, cancellation)
             : [];
@@ -320,7 +321,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     {
         var watch = Stopwatch.StartNew();
         List<string> lapsed =
-            daemon.IsLeader && AgeAt(DateTimeOffset.UtcNow) > s_beforeSurveys
+            daemon.IsLeader && Age > s_beforeSurveys
                 ? await (await OpenClientAsync(cancellation)).CallAsync(services =>
                     services.Protection.SurveyAsync(cancellation)
                 )
@@ -363,17 +364,15 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         }
     }
 
-    private TimeSpan AgeAt(DateTimeOffset time) =>
-        time - DateTimeOffset.FromUnixTimeMilliseconds(Map.CreatedUnixMilliseconds);
-
     // A minute late, so that gateways have written the hour's end. A cluster that lives for minutes gets no bucket.
     private async Task CloseHoursAsync(CancellationToken cancellation)
     {
-        DateTimeOffset now = DateTimeOffset.UtcNow.AddMinutes(-1);
-        if (daemon.IsLeader && UsageKey.HourOf(now) != _closedBefore && AgeAt(now) > s_young)
+        var lateBy = TimeSpan.FromMinutes(1);
+        DateTimeOffset now = daemon.Clock.GetUtcNow() - lateBy;
+        if (daemon.IsLeader && UsageKey.HourOf(now) != _closedBefore && Age > s_young)
         {
             ClusterData data = await OpenDataAsync(cancellation);
-            await (data.Buckets.IndexPool is null ? Task.CompletedTask : data.CloseHoursAsync(now, cancellation));
+            await (data.Buckets.IndexPool is null ? Task.CompletedTask : data.CloseHoursAsync(lateBy, cancellation));
             _closedBefore = UsageKey.HourOf(now);
         }
     }

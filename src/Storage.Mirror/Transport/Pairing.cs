@@ -22,9 +22,7 @@ public sealed class Pairing(MirrorSite site, CancellationToken cancellation)
     {
         string secret = PeerToken.NewSecret();
         DateTimeOffset now = site.Time.GetUtcNow();
-        foreach (
-            (string hash, _) in (await site.Invitations.ListAsync(cancellation)).Where(old => old.Value.Ends < now)
-        )
+        foreach ((string hash, _) in (await site.Invitations.ListAsync(cancellation)).Where(old => !IsOpen(old.Value)))
         {
             await site.Invitations.PutAsync(hash, null, cancellation);
         }
@@ -73,6 +71,10 @@ public sealed class Pairing(MirrorSite site, CancellationToken cancellation)
         return peer;
     }
 
+    // One that a wrong clock has dated ahead must not stay open for years.
+    private bool IsOpen(Invitation invitation) =>
+        invitation.Ends - site.Time.GetUtcNow() is { Ticks: > 0, TotalDays: < 2 };
+
     /// <summary>Takes in who shows a token.</summary>
     internal async Task AcceptAsync(string hash, Func<Task<MirrorPeer>> read)
     {
@@ -80,9 +82,7 @@ public sealed class Pairing(MirrorSite site, CancellationToken cancellation)
             "this token is used, older than a day, or not of this cluster: make a new one"
         );
         Invitation invitation =
-            await site.Invitations.FindAsync(hash, cancellation) is { } found && found.Ends > site.Time.GetUtcNow()
-                ? found
-                : throw refusal;
+            await site.Invitations.FindAsync(hash, cancellation) is { } found && IsOpen(found) ? found : throw refusal;
         MirrorPeer peer = await read();
         MirrorPeer? known = await FindAsync(peer.Site);
         if (known is not null && PeerToken.HashOf(known.Secret) != PeerToken.HashOf(peer.Secret))

@@ -36,10 +36,23 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
         List<(PoolInfo Pool, UsageRecord Record)> ledger = await ReadLedgersAsync(cancellation);
         ILookup<long, UsageRecord> entered = ledger.ToLookup(entry => entry.Record.Key.Hour, entry => entry.Record);
         SortedSet<long> closed = await _bucket.ListAsync(cancellation);
-        foreach (long hour in OpenHours(closed, entered, present).Where(hour => hour < present))
+
+        // A clock that was ahead has closed hours that had not come, with the sizes of that day. Each of them gets its
+        // real sizes when it ends, and keeps its counts.
+        long[] early = closed.Max >= present && closed.Contains(present - 1) ? [present - 1] : [];
+        foreach (long hour in OpenHours(closed, entered, present).Union(early).Where(hour => hour < present))
         {
             List<UsageRecord> known = await KnownAsync(hour, closed, now, cancellation),
-                all = Merge(known, entered[hour]);
+                all = known;
+            if (early.Contains(hour))
+            {
+                all = Merge(
+                    await KnownAsync(hour, [], now, cancellation),
+                    known.Where(old => old.Counts != default).Select(old => new UsageRecord(old.Key, old.Counts))
+                );
+            }
+
+            all = Merge(all, entered[hour]);
             if (!closed.Contains(hour) || !all.SequenceEqual(known))
             {
                 await _bucket.WriteAsync(hour, all, cancellation);
@@ -83,6 +96,7 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
             entry => entry.Record
         );
         SortedSet<long> closed = await _bucket.ListAsync(cancellation);
+        closed.RemoveWhere(hour => hour >= UsageKey.HourOf(now)); // the work of a clock that was ahead
         foreach (
             long hour in closed
                 .Union(OpenHours(closed, entered, UsageKey.HourOf(now)))

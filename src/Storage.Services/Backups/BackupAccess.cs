@@ -31,6 +31,12 @@ internal sealed class BackupAccess
     /// <summary>Held while this process frees space in the target; null for a command's own bucket.</summary>
     public SemaphoreSlim? Collecting { get; private init; }
 
+    /// <summary>The cluster's time; null for a command that works without a cluster.</summary>
+    public TimeProvider? ClusterTime { get; private init; }
+
+    /// <summary>A backup with a later date has it from a wrong clock.</summary>
+    public DateTimeOffset Horizon => (ClusterTime ?? TimeProvider.System).GetUtcNow() + ClusterClock.Tolerance;
+
     private bool IsForJob { get; init; }
 
     /// <summary>The target's name; empty for a command's own bucket.</summary>
@@ -42,9 +48,9 @@ internal sealed class BackupAccess
 
     /// <summary>Lets a command use a bucket that it names itself.</summary>
     /// <exception cref="ServiceException">The caller is not this process itself.</exception>
-    public static BackupAccess Of(DirectBucket bucket, Caller caller) =>
+    public static BackupAccess Of(DirectBucket bucket, Caller caller, TimeProvider? clusterTime = null) =>
         caller.Principal == Principal.Inside
-            ? new BackupAccess(caller, BackupRights.OfCommand, null, bucket)
+            ? new BackupAccess(caller, BackupRights.OfCommand, null, bucket) { ClusterTime = clusterTime }
             : throw new ServiceException(ErrorCode.NotPermitted, "only a command can name a bucket that is no target");
 
     /// <summary>Finds the target that a request names, on the client's loop.</summary>
@@ -66,7 +72,11 @@ internal sealed class BackupAccess
             await new BackupTargetTable(context.Store).FindAsync(target, cancellation) is { } entry
             && BackupTargetRecord.Decode(entry.Name, entry.Value) is var found
             && rights.MayKnow(found)
-            ? new BackupAccess(caller, rights, found, null) { Collecting = context.BackupLimits.CollectingIn(target) }
+            ? new BackupAccess(caller, rights, found, null)
+            {
+                Collecting = context.BackupLimits.CollectingIn(target),
+                ClusterTime = context.Time,
+            }
             : throw new ServiceException(
                 ErrorCode.NotFound,
                 rights.IsOperator
@@ -82,7 +92,10 @@ internal sealed class BackupAccess
         DirectBucket? direct,
         Caller caller,
         CancellationToken cancellation
-    ) => direct is null ? FindAsync(context, target, caller, cancellation) : Task.FromResult(Of(direct, caller));
+    ) =>
+        direct is null
+            ? FindAsync(context, target, caller, cancellation)
+            : Task.FromResult(Of(direct, caller, context.Time));
 
     /// <summary>Splits <c>VOLUME</c> or <c>VOLUME@TIME</c>. A day means its end.</summary>
     /// <exception cref="IOException">The text is neither.</exception>
@@ -97,15 +110,14 @@ internal sealed class BackupAccess
 
     /// <summary>Finds a volume's newest backup, or the newest one not after a time. It checks no rights.</summary>
     /// <exception cref="ServiceException">There is none.</exception>
-    public static async Task<BackupName> FindBackupAsync(
-        Repository repository,
-        string text,
-        CancellationToken cancellation
-    )
+    public async Task<BackupName> FindBackupAsync(Repository repository, string text, CancellationToken cancellation)
     {
         (VolumeName volume, DateTimeOffset? time) = ParseBackup(text);
         IReadOnlyList<BackupName> backups = await repository.ListAsync(volume.ToString(), cancellation);
-        return backups.LastOrDefault(backup => time is null || backup.Time <= time) ?? throw NoBackup(text, backups);
+        BackupName? found = time is null
+            ? await BackupOrder.FindNewestAsync(repository, backups, Horizon, cancellation)
+            : backups.LastOrDefault(backup => backup.Time <= time);
+        return found ?? throw NoBackup(text, backups);
     }
 
     /// <summary>The refusal of a name that none of its volume's backups has.</summary>
@@ -119,7 +131,13 @@ internal sealed class BackupAccess
 
     /// <summary>The same access for a job's work. The volume's tenant reads the job's errors and warnings, also if an
     /// operator has started it.</summary>
-    public BackupAccess ForJob() => new(Caller, Rights, _target, _direct) { Collecting = Collecting, IsForJob = true };
+    public BackupAccess ForJob() =>
+        new(Caller, Rights, _target, _direct)
+        {
+            Collecting = Collecting,
+            ClusterTime = ClusterTime,
+            IsForJob = true,
+        };
 
     /// <summary>Whether the caller has an access to the backups of a pool or namespace.</summary>
     public bool Allows(BackupPlace place, Access access) =>

@@ -1,4 +1,5 @@
 using Storage.Backup;
+using Storage.Cluster;
 
 namespace Storage.Services;
 
@@ -9,6 +10,22 @@ namespace Storage.Services;
 internal sealed class BackupPruning(Repository repository, BackupAccess access, CancellationToken cancellation)
 {
     private readonly ExpiredBackups _expired = new(repository);
+
+    /// <summary>Asks whether rules may remove backups now. Without a cluster, the store's clock is the witness.
+    /// </summary>
+    /// <returns>Why not, and what to do; null if they may.</returns>
+    public async Task<string?> FindDoubtAsync()
+    {
+        if (access.ClusterTime is { } cluster)
+        {
+            return cluster.Judge().Doubt;
+        }
+
+        StoreDates dates = await repository.Bucket.ReadDatesAsync(RepositorySettings.Key, cancellation);
+        return repository.Time.GetUtcNow() - dates.Now is { } error && error.Duration() > ClusterClock.Tolerance
+            ? $"this machine's clock is {ClusterClock.Describe(error)} that of the backups' store; set the wrong one"
+            : null;
+    }
 
     /// <summary>Removes those backups of some volumes that no rule keeps, and returns their names. The rules count the
     /// backups of tenants apart, or a tenant could push an operator's out by making many. A tenant's rules also leave
@@ -154,7 +171,7 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
     private static bool IsUnmarked((BackupName, VolumeBackup? Content) backup) =>
         backup.Content is { ByOperator: null };
 
-    // The backups have one name, the oldest first. Several volumes may have had that name, and the newest may be empty.
+    // The backups have one name. Several volumes may have had that name, and the newest may be empty.
     private async Task<List<string>> RemoveExpiredAsync(
         List<(BackupName Name, VolumeBackup? Content)> backups,
         Retention rules,
@@ -165,6 +182,16 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
         if (rules.FindExpired(backups, one => one.Name.Time).Count == 0)
         {
             return removed;
+        }
+
+        DateTimeOffset horizon = access.Horizon;
+        backups = BackupOrder.Sort(backups, horizon);
+        foreach ((BackupName ahead, _) in backups.Where(one => one.Name.Time > horizon))
+        {
+            access.Caller.Warn(
+                $"backup {ahead} is dated in the future, so no rule counts or removes it; 'storage volume backup rm' "
+                    + "removes it"
+            );
         }
 
         string? newest = backups.LastOrDefault(one => one.Content is not null).Content?.VolumeId;
@@ -187,7 +214,7 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
 
         foreach (IGrouping<string?, BackupName> ofOne in volumes)
         {
-            foreach (BackupName expired in await _expired.ExpireAsync([.. ofOne], rules, cancellation))
+            foreach (BackupName expired in await _expired.ExpireAsync([.. ofOne], rules, horizon, cancellation))
             {
                 access.Caller.Warn($"removed {expired}");
                 access.Caller.Removed(expired.ToString());
@@ -198,36 +225,8 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
         return removed;
     }
 
-    // The content of a damaged backup is null, and one that was removed since it was listed is left out.
-    private async Task<List<(BackupName Name, VolumeBackup? Content)>> ReadAsync(
+    private Task<List<(BackupName Name, VolumeBackup? Content)>> ReadAsync(
         IEnumerable<BackupName> backups,
         Action<BackupName, string> damaged
-    )
-    {
-        var read = new List<(BackupName, VolumeBackup?)>();
-        await OrderedReads.RunAsync(
-            backups.ToAsyncEnumerable(),
-            (name, stop) => repository.Bucket.TryReadAsync(name.Key, stop),
-            (name, bytes) =>
-            {
-                try
-                {
-                    if (bytes is not null)
-                    {
-                        var content = VolumeBackup.Open(repository.Vault, name, bytes, repository.ChunkSize);
-                        read.Add((name, content with { Pages = [], Notes = null }));
-                    }
-                }
-                catch (Wire.MalformedDataException e)
-                {
-                    damaged(name, e.Message);
-                    read.Add((name, null));
-                }
-
-                return Task.CompletedTask;
-            },
-            cancellation
-        );
-        return read;
-    }
+    ) => BackupOrder.ReadAsync(repository, backups, damaged, cancellation);
 }

@@ -86,13 +86,7 @@ internal sealed class BackupRun(
         Retention rules = BackupMessages.RulesOf(request.Keep);
         if (!rules.KeepsAll && (_failed.Count == 0 || !isGroup))
         {
-            var pruning = new BackupPruning(repository, access, cancellation);
-            await (
-                Series is null
-                    ? pruning.ExpireAsync(_made.Select(backup => backup.Volume), rules, History)
-                    : pruning.ExpireSeriesAsync(_made, Series, rules, History)
-            );
-            await pruning.CollectAsync(evenIfNotDue: false);
+            await PruneAsync(rules);
         }
 
         return _failed is [var (volume, cause), ..]
@@ -102,6 +96,23 @@ internal sealed class BackupRun(
                     + Failures.Describe(cause)
             )
             : _result;
+    }
+
+    private async Task PruneAsync(Retention rules)
+    {
+        var pruning = new BackupPruning(repository, access, cancellation);
+        if (await pruning.FindDoubtAsync() is { } doubt)
+        {
+            access.Caller.Warn($"no old backup was removed: {doubt}");
+            return;
+        }
+
+        await (
+            Series is null
+                ? pruning.ExpireAsync(_made.Select(backup => backup.Volume), rules, History)
+                : pruning.ExpireSeriesAsync(_made, Series, rules, History)
+        );
+        await pruning.CollectAsync(evenIfNotDue: false);
     }
 
     private async Task BackUpAsync(List<(VolumeName Name, string? Id)> wanted)
@@ -163,9 +174,7 @@ internal sealed class BackupRun(
         IReadOnlyList<VolumeInfo> present = await loop.RunAsync(() =>
             ReadMembersAsync(store, access, group, cancellation)
         );
-        while (
-            earlier.Any(old => old.CreatedUnixMilliseconds / 1000 == repository.Time.GetUtcNow().ToUnixTimeSeconds())
-        )
+        while (earlier.Any(old => old.CreatedUnixMilliseconds / 1000 == store.Time.GetUtcNow().ToUnixTimeSeconds()))
         {
             await Task.Delay(TimeSpan.FromMilliseconds(100), repository.Time, cancellation);
         }
@@ -177,7 +186,7 @@ internal sealed class BackupRun(
             earlier = [];
         }
 
-        name = name with { Snapshot = prefix + BackupName.TimeText(repository.Time.GetUtcNow()) };
+        name = name with { Snapshot = prefix + BackupName.TimeText(store.Time.GetUtcNow()) };
         VolumeGroupSnapshot taken = await loop.RunAsync(() =>
             store.Groups.CreateGroupSnapshotAsync(name, cancellation)
         );

@@ -97,7 +97,7 @@ public sealed class BackupService
                 request.Backups.Count == 0 ? await ListAllAsync(repository, access, Access.Read, cancellation) : [];
             foreach (string text in request.Backups)
             {
-                backups.Add(await BackupAccess.FindBackupAsync(repository, text, cancellation));
+                backups.Add(await access.FindBackupAsync(repository, text, cancellation));
             }
 
             var verifier = new BackupVerifier(repository);
@@ -186,7 +186,7 @@ public sealed class BackupService
     }
 
     /// <summary>Removes the backups that no rule keeps, among those that the caller may change.</summary>
-    /// <exception cref="ServiceException">A rule is negative, or the store fails.</exception>
+    /// <exception cref="ServiceException">A rule is negative, the time is in doubt, or the store fails.</exception>
     public async Task<RemoveBackupsReply> PruneAsync(
         PruneBackupsRequest request,
         Caller caller,
@@ -205,6 +205,11 @@ public sealed class BackupService
         {
             List<BackupName> all = await ListAllAsync(repository, access, Access.All, cancellation);
             var pruning = new BackupPruning(repository, access, cancellation);
+            if (!rules.KeepsAll && await pruning.FindDoubtAsync() is { } doubt)
+            {
+                throw new ServiceException(ErrorCode.Refused, $"no backup was removed: {doubt}");
+            }
+
             List<string> removed = await pruning.ExpireAsync(all.Select(backup => backup.Volume), rules, history);
             await pruning.CollectAsync(evenIfNotDue: true);
             return new RemoveBackupsReply { Removed = { removed } };

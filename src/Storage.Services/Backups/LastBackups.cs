@@ -104,7 +104,13 @@ internal sealed class LastBackups(VolumeStore store, LoopCalls loop, Repository 
             : null;
 
     private async Task<BackupName?> FindNewestAsync(string volume, string id, CancellationToken cancellation) =>
-        await repository.ListAsync(volume, cancellation) is [.., var newest]
+        await BackupOrder.FindNewestAsync(
+            repository,
+            await repository.ListAsync(volume, cancellation),
+            access.Horizon,
+            cancellation
+        )
+            is { } newest
         && (await repository.ReadAsync(newest, cancellation)).VolumeId == id
             ? newest
             : null;

@@ -35,7 +35,7 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
             RetryPolicy.Brief,
             async repository =>
             {
-                BackupName from = await BackupAccess.FindBackupAsync(repository, request.Backup, cancellation);
+                BackupName from = await access.FindBackupAsync(repository, request.Backup, cancellation);
                 string identity = BackupSource.IdentityOf(repository, from);
                 VolumeBackup content = await repository.ReadAsync(from, cancellation);
                 long size = content.Size - content.DataOffset;
@@ -69,7 +69,7 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
                 RetryPolicy.Patient,
                 async repository =>
                 {
-                    BackupName from = await BackupAccess.FindBackupAsync(repository, state.Backup, cancellation);
+                    BackupName from = await access.FindBackupAsync(repository, state.Backup, cancellation);
                     VolumeBackup content = await repository.ReadAsync(from, cancellation);
                     Series = content.Series;
                     var source = new BackupSource(repository, from, content, access.Caller.Progress);

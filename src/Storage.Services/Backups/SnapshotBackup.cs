@@ -51,7 +51,7 @@ internal sealed class SnapshotBackup(
 
         // Only now: what the session finds from here on stays until it ends.
         IReadOnlyList<BackupName> earlier = await repository.ListAsync(info.Name.ToString(), cancellation);
-        VolumeBackup? previous = await FindPreviousAsync(earlier, info);
+        (BackupName? last, VolumeBackup? previous) = await FindPreviousAsync(earlier, info);
         if (name.Snapshot is not null)
         {
             return await WriteAsync(name, info.Id, session, earlier, previous, progress);
@@ -60,9 +60,9 @@ internal sealed class SnapshotBackup(
         info = await ReadAsync(info.Name, info.Id);
         if (previous is not null && IsOfThisJob(FindReady(info, previous.SnapshotId)))
         {
-            await Marks.NoteAsync(info, earlier[^1], cancellation);
+            await Marks.NoteAsync(info, last!, cancellation);
             await RemoveSnapshotsAsync(info, other => other != previous.Snapshot, cancellation);
-            return (earlier[^1], previous);
+            return (last!, previous);
         }
 
         // Killed runs have left these, and would else pile up until the volume can take no snapshot.
@@ -247,8 +247,34 @@ internal sealed class SnapshotBackup(
         return (backup, content);
     }
 
-    private async Task<VolumeBackup?> FindPreviousAsync(IReadOnlyList<BackupName> earlier, VolumeInfo volume) =>
-        earlier.Count > 0 && await TryReadAsync(earlier[^1]) is { } last && last.VolumeId == volume.Id ? last : null;
+    // The backup of the newest snapshot that the volume still has; the order of snapshots depends on no clock. Without
+    // one the whole volume is read, and any backup of it will do to spare some uploads.
+    private async Task<(BackupName?, VolumeBackup?)> FindPreviousAsync(
+        IReadOnlyList<BackupName> earlier,
+        VolumeInfo volume
+    )
+    {
+        ILookup<long, BackupName> bySecond = earlier.ToLookup(backup => backup.Time.ToUnixTimeSeconds());
+        foreach (VolumeSnapshot snapshot in volume.Snapshots.All.OrderByDescending(one => one.Id))
+        {
+            foreach (BackupName name in bySecond[snapshot.CreatedUnixMilliseconds / 1000])
+            {
+                if (await TryReadAsync(name) is not { } backup)
+                {
+                    return default;
+                }
+
+                if ((backup.VolumeId, backup.SnapshotId) == (volume.Id, snapshot.Id))
+                {
+                    return (name, backup);
+                }
+            }
+        }
+
+        return earlier is [.., var last] && await TryReadAsync(last) is { } any && any.VolumeId == volume.Id
+            ? (last, any)
+            : default;
+    }
 
     private async Task<VolumeBackup?> TryReadAsync(BackupName backup)
     {

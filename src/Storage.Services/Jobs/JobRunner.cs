@@ -151,7 +151,10 @@ public sealed class JobRunner(ClusterServices services)
         if (jobs.LastExpiry is not { } last || Context.Time.GetElapsedTime(last) >= s_betweenExpiries)
         {
             jobs.LastExpiry = Context.Time.GetTimestamp();
-            await table.ExpireAsync(Context.Time.GetUtcNow() - Context.Jobs.Retention, Stopping);
+            if (Context.Time.Judge() is (var now, Doubt: null))
+            {
+                await table.ExpireAsync(now, Context.Jobs.Retention, Stopping);
+            }
         }
     }
 

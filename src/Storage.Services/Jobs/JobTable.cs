@@ -88,7 +88,7 @@ internal sealed class JobTable(IObjectClient client, long pool)
     {
         List<(string Key, string Id)> index = await ListIndexAsync(FailedKeys, "", most, cancellation);
         List<StoredJob> jobs = await ReadAsync(index.Select(entry => entry.Id), cancellation);
-        jobs.RemoveAll(job => job.Record.EndedUnixMilliseconds < now.AddDays(-1).ToUnixTimeMilliseconds());
+        jobs.RemoveAll(job => AgeOf(job.Record.EndedUnixMilliseconds, now) > TimeSpan.MillisecondsPerDay);
         await UnlinkOthersAsync(index, jobs, cancellation);
         return jobs;
     }
@@ -167,14 +167,14 @@ internal sealed class JobTable(IObjectClient client, long pool)
         CancellationToken cancellation
     )
     {
-        long young = (now - limits.ShortestRetention).ToUnixTimeMilliseconds();
+        double young = limits.ShortestRetention.TotalMilliseconds;
         IEnumerable<string> surplus = (await _records.ListAsync($"{TenantKeys}{tenant}/", cancellation))
             .Select(entry =>
                 (entry.Key, Ended: long.TryParse(entry.Value, CultureInfo.InvariantCulture, out long time) ? time : 0)
             )
             .Where(entry => entry.Ended != 0)
-            .OrderByDescending(entry => entry.Ended)
-            .Where((entry, newer) => newer >= limits.MostEndedPerTenant * (entry.Ended > young ? 16 : 1))
+            .OrderBy(entry => AgeOf(entry.Ended, now))
+            .Where((entry, newer) => newer >= limits.MostEndedPerTenant * (AgeOf(entry.Ended, now) < young ? 16 : 1))
             .Select(entry => LastPartOf(entry.Key));
         foreach (StoredJob job in await ReadAsync(surplus.TakeLast(RemovedAtOnce), cancellation))
         {
@@ -182,19 +182,19 @@ internal sealed class JobTable(IObjectClient client, long pool)
         }
     }
 
-    /// <summary>Removes the jobs that have ended before a time. It reads the oldest jobs only.</summary>
-    public async ValueTask ExpireAsync(DateTimeOffset before, CancellationToken cancellation)
+    /// <summary>Removes the jobs that have ended longer ago than a time. It reads the oldest jobs only.</summary>
+    public async ValueTask ExpireAsync(DateTimeOffset now, TimeSpan retention, CancellationToken cancellation)
     {
-        long limit = before.ToUnixTimeMilliseconds();
+        bool IsOld(StoredJob job) => AgeOf(job.Record.EndedUnixMilliseconds, now) > retention.TotalMilliseconds;
         for (string after = ""; await _records.ListAsync(JobKeys, cancellation, RemovedAtOnce, after) is [_, ..] page; )
         {
             StoredJob[] ended = [.. page.Select(Decode).Where(job => job.Job.Done)];
-            foreach (StoredJob job in ended.Where(job => job.Record.EndedUnixMilliseconds < limit))
+            foreach (StoredJob job in ended.Where(IsOld))
             {
                 await TryRemoveAsync(job, cancellation);
             }
 
-            if (ended.Any(job => job.Record.EndedUnixMilliseconds >= limit))
+            if (!ended.All(IsOld))
             {
                 return;
             }
@@ -202,6 +202,10 @@ internal sealed class JobTable(IObjectClient client, long pool)
             after = page[^1].Key;
         }
     }
+
+    // In milliseconds. A job that a wrong clock has dated far ahead counts as old, or it would outlast all others.
+    private static long AgeOf(long ended, DateTimeOffset now) =>
+        now.ToUnixTimeMilliseconds() - ended is var age && age < -TimeSpan.MillisecondsPerDay ? long.MaxValue : age;
 
     private static string KeyOf(string prefix, StoredJob job) => $"{prefix}{job.Tenant}/{job.Record.Subject}";
 

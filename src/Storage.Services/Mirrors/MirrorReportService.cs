@@ -116,12 +116,12 @@ public sealed class MirrorReportService(ServiceContext context)
             LastSeconds = status.Cost?.Seconds,
         };
 
-    private static BucketReplicationState Describe(BucketBacklog bucket) =>
+    private BucketReplicationState Describe(BucketBacklog bucket) =>
         new()
         {
             Name = bucket.Bucket,
             Destinations = { bucket.Destinations },
             VersionsLeft = bucket.Versions,
-            AgeSeconds = bucket.Versions == 0 ? 0 : (DateTimeOffset.UtcNow - bucket.Oldest)?.TotalSeconds,
+            AgeSeconds = bucket.Versions == 0 ? 0 : (context.Time.GetUtcNow() - bucket.Oldest)?.TotalSeconds,
         };
 }

@@ -170,7 +170,8 @@ public sealed class ProtectionService(ServiceContext context)
             shown.LastSnapshot = Times.Text(snapshot.CreatedUnixMilliseconds);
         }
 
-        if (backups.MaxBy(mark => mark.Time) is { } backup)
+        // A mark that a wrong clock has dated ahead must not hide the backups to other targets.
+        if (backups.MaxBy(mark => (mark.Time <= now + ClusterClock.Tolerance, mark.Time)) is { } backup)
         {
             (shown.LastBackup, shown.BackupTarget) = (Times.Text(backup.Time), backup.Target);
         }

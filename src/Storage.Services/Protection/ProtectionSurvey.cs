@@ -150,7 +150,10 @@ internal sealed class ProtectionSurvey(PoolRound round, ProtectionPlan plan, Can
             && round.Unread.Count == 0
             && !plan.AwaitsRelease(cover)
             && (
-                Store.Time.GetUtcNow().ToUnixTimeMilliseconds() - cover.Record.Ended > s_remembered.TotalMilliseconds
+                (
+                    Store.Time.Judge() is (var now, Doubt: null)
+                    && now.ToUnixTimeMilliseconds() - cover.Record.Ended > s_remembered.TotalMilliseconds
+                )
                 || (cover.ReleasedTag is not null && _pools[cover.Record.PoolId].Find(cover.Record.VolumeId) is null)
                 || (HoldersOf(cover) is [_, ..] holders && holders.TrueForAll(holder => IsProtected(cover, holder)))
             )

@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts.Records;
+using Storage.Invariants;
 using Storage.Volumes;
 
 namespace Storage.Services;
@@ -63,7 +64,8 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             _ = Timing;
             outcome = await ActAsync(giveUp.Token);
         }
-        catch (Exception e) when (e is not ObjectDisposedException && !cancellation.IsCancellationRequested)
+        catch (Exception e)
+            when (e is not (ObjectDisposedException or InvariantException) && !cancellation.IsCancellationRequested)
         {
             (outcome, Failure) = (Outcome.Failed, e);
             _record.Schedule.Error = patience.IsCancellationRequested
@@ -95,6 +97,13 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
     {
         try
         {
+            if (seen.IsAheadOf(Context.Time.GetUtcNow(), Options.Grace))
+            {
+                // A clock that was ahead has planned this run. The time comes back even if the timing fails.
+                (long planned, _record.Due, _record.MissedFrom) = (_record.Due, Now, 0);
+                _record.Due = Timing.GoBack(planned, _record.Due);
+            }
+
             (_record.Due, long passed) = _record.Job.Length == 0 ? Timing.CatchUp(_record.Due, Now) : (_record.Due, 0);
             _record.Schedule.MissedRuns += _record.IsPaused ? 0 : passed;
         }

@@ -1,5 +1,7 @@
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Invariants;
+using Storage.Reactor;
 
 namespace Storage.Services;
 
@@ -10,23 +12,32 @@ namespace Storage.Services;
 internal sealed class ScheduleRunner(ClusterServices services, Action<string> log, Action<bool> count)
 {
     private readonly Dictionary<string, Task> _running = [];
-    private (long Time, ObjectWatch? Watch) _firstDue;
+    private (long FirstDue, long Latest, ObjectWatch? Watch) _known;
     private bool _hasTrouble;
 
     private ServiceContext Context => services.Context;
 
-    /// <summary>Acts until nothing is due. If nothing is, this costs one read, or none while the watch is quiet.
+    // A schedule that was written after this time is brought back from the future. A gateway of release 1.5 with a
+    // wrong clock would put it off again at once, and the two would take snapshots without a pause.
+    private DateTimeOffset? Horizon =>
+        Context.Client.Map!.Level >= FormatLevel.SchedulesReturn && Context.Time.Judge() is (var now, Doubt: null)
+            ? now + Context.Schedules.Grace
+            : null;
+
+    /// <summary>Acts until nothing is due. If nothing is, this costs two reads, or none while the watch is quiet.
     /// </summary>
     public async Task CatchUpAsync(PoolInfo pool, CancellationToken cancellation)
     {
         var table = new ScheduleTable(Context.Client, pool.Id);
-        if (_firstDue.Watch is not { IsQuiet: true })
+        if (_known.Watch is not { IsQuiet: true })
         {
             var watch = new ObjectWatch();
-            _firstDue = (await table.ReadFirstDueAsync(watch, cancellation), watch);
+            long first = await table.ReadFirstDueAsync(watch, cancellation);
+            _known = (first, first == long.MaxValue ? 0 : await table.ReadLatestAsync(cancellation), watch);
         }
 
-        if (Context.Time.GetUtcNow().ToUnixTimeMilliseconds() < _firstDue.Time)
+        bool isAnyAhead = _known.Latest > Horizon?.ToUnixTimeMilliseconds();
+        if (!isAnyAhead && Context.Time.GetUtcNow().ToUnixTimeMilliseconds() < _known.FirstDue)
         {
             return;
         }
@@ -35,6 +46,11 @@ internal sealed class ScheduleRunner(ClusterServices services, Action<string> lo
         for (_hasTrouble = false; !_hasTrouble; )
         {
             StoredSchedule[] due = [.. await table.ReadDueAsync(Context.Time.GetUtcNow(), 4 * most, cancellation)];
+            if (due.Length == 0 && isAnyAhead && Horizon is { } horizon)
+            {
+                due = [.. await table.ReadAheadAsync(horizon, 4 * most, cancellation)];
+            }
+
             if (due.Length == 0)
             {
                 return;
@@ -51,6 +67,7 @@ internal sealed class ScheduleRunner(ClusterServices services, Action<string> lo
 
                 cancellation.ThrowIfCancellationRequested();
                 _running[schedule.Key] = RunAsync(pool, schedule, cancellation);
+                _running[schedule.Key].Watch();
             }
         }
     }
@@ -80,7 +97,7 @@ internal sealed class ScheduleRunner(ClusterServices services, Action<string> lo
             failure = schedule.Record.Tries == 0 ? run.Failure : null;
         }
 #pragma warning disable CA1031 // the schedule comes up again, and the others go on
-        catch (Exception e)
+        catch (Exception e) when (e is not InvariantException)
 #pragma warning restore CA1031
         {
             // The record was not written, so the schedule may still be due. It waits for the next poll.

@@ -55,10 +55,11 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
 
     /// <summary>Reads from when <see cref="ReadDueAsync"/> has work, in milliseconds since 1970.</summary>
     public async ValueTask<long> ReadFirstDueAsync(ObjectWatch watch, CancellationToken cancellation) =>
-        await _records.ListAsync(DueKeys, cancellation, most: 1, watch: watch) is not [var first] ? long.MaxValue
-        : long.TryParse(first.Key.Split('/')[1], NumberStyles.HexNumber, CultureInfo.InvariantCulture, out long time)
-            ? time
-        : 0;
+        await ReadFirstTimeAsync(DueKeys, watch, cancellation) ?? long.MaxValue;
+
+    /// <summary>Reads before when <see cref="ReadAheadAsync"/> has work, in milliseconds since 1970.</summary>
+    public async ValueTask<long> ReadLatestAsync(CancellationToken cancellation) =>
+        EndOfTime - await ReadFirstTimeAsync(LatestKeys, null, cancellation) ?? 0;
 
     /// <summary>Reads the schedules whose runs have been failing for too long by a time.</summary>
     public ValueTask<List<StoredSchedule>> ReadFailingAsync(
@@ -150,6 +151,16 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
 
     private static StoredSchedule Decode((string Key, byte[] Value) entry) =>
         StoredSchedule.Decode(entry.Key[ScheduleKeys.Length..], entry.Value);
+
+    private async ValueTask<long?> ReadFirstTimeAsync(
+        string prefix,
+        ObjectWatch? watch,
+        CancellationToken cancellation
+    ) =>
+        await _records.ListAsync(prefix, cancellation, most: 1, watch: watch) is not [var first] ? null
+        : long.TryParse(first.Key.Split('/')[1], NumberStyles.HexNumber, CultureInfo.InvariantCulture, out long time)
+            ? time
+        : 0;
 
     private async ValueTask<List<StoredSchedule>> ReadByTimeAsync(
         string prefix,

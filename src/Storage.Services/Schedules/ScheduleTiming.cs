@@ -108,6 +108,15 @@ internal sealed class ScheduleTiming
     /// <summary>The due time that follows another.</summary>
     public long After(long due) => _line is null ? due + _every : Next(_line, due + _leastGap);
 
+    /// <summary>Finds the last due time that has come, from one that lies ahead.</summary>
+    public long GoBack(long due, long now) =>
+        _line is null
+            ? due - (Math.Max(0, due - now + _every - 1) / _every * _every)
+            : _line
+                .GetPreviousOccurrence(DateTimeOffset.FromUnixTimeMilliseconds(now), _zone, inclusive: true)
+                ?.ToUnixTimeMilliseconds()
+                ?? now;
+
     /// <summary>Finds the last due time that has come.</summary>
     /// <returns>That time, and how many before it have passed; of a cron line at most 10 000 are counted.</returns>
     public (long Due, long Passed) CatchUp(long due, long now)

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Contracts.Records;
 using Storage.Volumes;
 
@@ -15,14 +16,16 @@ internal sealed class ScheduledSnapshots(ServiceContext context, string name, Sc
 {
     private const string TimeFormat = "yyyyMMdd'T'HHmmss'Z'";
 
-    private DateTimeOffset Due => DateTimeOffset.FromUnixTimeMilliseconds(record.Due);
+    // The time in the name of this run's snapshot.
+    private DateTimeOffset _time = DateTimeOffset.FromUnixTimeMilliseconds(record.Due);
 
-    private string Wanted => $"{name}-{Due.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{record.Tag}";
+    private string Wanted => $"{name}-{_time.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{record.Tag}";
 
     /// <summary>Acts for a volume whose rights were checked.</summary>
     public async Task RunAsync(VolumeInfo volume, CancellationToken cancellation)
     {
         VolumeStore store = context.Store;
+        PassOverEarlierRuns(SnapshotsOf(volume));
         if (volume.Snapshots.Find(Wanted) is not { State: SnapshotState.Ready })
         {
             if (VolumeGuards.IsAtSnapshotLimit(volume))
@@ -51,6 +54,7 @@ internal sealed class ScheduledSnapshots(ServiceContext context, string name, Sc
     {
         var groups = new GroupService(context);
         VolumeGroup before = await context.Store.Groups.GetGroupAsync(group, cancellation);
+        PassOverEarlierRuns(SnapshotsOf(before));
         if ((await context.Store.Groups.ReadGroupAsync(before, cancellation)).Any(VolumeGuards.IsAtSnapshotLimit))
         {
             await PruneAsync(SnapshotsOf(before), RemoveAsync);
@@ -66,13 +70,26 @@ internal sealed class ScheduledSnapshots(ServiceContext context, string name, Sc
             of.Snapshots.Select(snapshot => (snapshot.Name, snapshot.IsWhole));
     }
 
+    // A clock that was ahead may have given this run's name to an old snapshot, which must not pass for this run's.
+    // The name then moves on by seconds. An earlier try of this run has left the last of the schedule's snapshots.
+    private void PassOverEarlierRuns(IEnumerable<(string Name, bool IsWhole)> snapshots)
+    {
+        string[] own = [.. snapshots.Select(snapshot => snapshot.Name).Where(one => TimeOf(one) is not null)];
+        while (
+            own.Contains(Wanted) && (own[^1] != Wanted || (record.Tries == 0 && record.Schedule.LastSnapshot == Wanted))
+        )
+        {
+            _time += TimeSpan.FromSeconds(1);
+        }
+    }
+
     // An unfinished snapshot of an earlier run takes the place of no whole one. This run's snapshot counts even if it
     // is yet to be taken, so that making room for it removes only what would go afterwards anyway.
     private async Task PruneAsync(IEnumerable<(string Name, bool IsWhole)> snapshots, Func<string, Task> remove)
     {
         (string Name, bool IsWhole)[] own =
         [
-            .. snapshots.Where(snapshot => TimeOf(snapshot.Name) <= Due && snapshot.Name != Wanted),
+            .. snapshots.Where(snapshot => TimeOf(snapshot.Name) <= _time && snapshot.Name != Wanted),
             (Wanted, true),
         ];
         IReadOnlyList<string> expired = BackupMessages
@@ -80,6 +97,12 @@ internal sealed class ScheduledSnapshots(ServiceContext context, string name, Sc
             .FindExpired([.. own.Where(one => one.IsWhole).Select(one => one.Name)], one => TimeOf(one)!.Value);
         foreach (string old in own.Where(one => !one.IsWhole).Select(one => one.Name).Concat(expired))
         {
+            if (context.Time.Judge().Doubt is { } doubt)
+            {
+                record.Schedule.Error = $"no old snapshot was removed: {doubt}";
+                return;
+            }
+
             try
             {
                 await remove(old);

@@ -78,8 +78,8 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
         if (IsAheadOf(now, grace))
         {
             shown.Error =
-                "a clock that was ahead has put the next run off: set the clocks right, and create the schedule again "
-                + "with --replace";
+                "a clock that was ahead has put the next run off: set the clocks right. A gateway then brings it "
+                + "back, and so does 'storage schedule create' with --replace";
         }
 
         bool isMissed =

@@ -101,10 +101,14 @@ public sealed class PoolDepartures(VolumeStore store)
         }
     }
 
+    // No mark ends while the time is in doubt. One that a wrong clock has dated far ahead must not hold for years.
     private bool IsValid(byte[] mark) =>
         Encoding.UTF8.GetString(mark).Split(' ') is [string ends, string name, string retired]
         && long.TryParse(ends, CultureInfo.InvariantCulture, out long time)
-        && time > store.Time.GetUtcNow().ToUnixTimeMilliseconds()
+        && store.Time.Judge() is var (now, doubt)
+        && (
+            doubt is not null || (time > now.ToUnixTimeMilliseconds() && time < now.AddDays(1).ToUnixTimeMilliseconds())
+        )
         && retired == RetirementOf(name);
 
     private string RetirementOf(string pool) =>

@@ -253,7 +253,7 @@ public sealed class VolumeTrash(VolumeStore store)
             string name in pool is null ? map.Pools.Where(VolumeName.MayHoldVolumes).Select(one => one.Name) : [pool]
         )
         {
-            await round.TryAsync($"the trash of pool {name} was not read", () => PurgePoolAsync(name));
+            await round.TryAsync($"the trash of pool {name} was not emptied", () => PurgePoolAsync(name));
         }
 
         round.ThrowIfFailed();
@@ -263,9 +263,15 @@ public sealed class VolumeTrash(VolumeStore store)
         {
             foreach (TrashedVolume volume in await trash.ListTrashAsync(name, cancellation))
             {
-                if (volume.Expires <= store.Time.GetUtcNow())
+                (DateTimeOffset now, string? doubt) = store.Time.Judge();
+                if (doubt is not null)
                 {
-                    await round.TryAsync($"volume {volume.Name} stays in the trash", () => PurgeOneAsync(volume));
+                    throw new VolumeException(VolumeProblem.Conflict, $"nothing expires now, because {doubt}");
+                }
+
+                if (volume.Expires <= now || volume.Removed > now + ClusterClock.Tolerance)
+                {
+                    await round.TryAsync($"volume {volume.Name} stays in the trash", () => PurgeOneAsync(volume, now));
                 }
             }
 
@@ -273,18 +279,64 @@ public sealed class VolumeTrash(VolumeStore store)
             await new PoolDepartures(store).CollectAsync(swept.Id, cancellation);
         }
 
-        async ValueTask PurgeOneAsync(TrashedVolume volume)
+        async ValueTask PurgeOneAsync(TrashedVolume volume, DateTimeOffset now)
         {
             try
             {
-                await trash.PurgeAsync(volume, progress, cancellation);
-                gone.Add(volume);
+                if (!await trash.TryRedateAsync(volume, now, cancellation))
+                {
+                    await trash.PurgeAsync(volume, progress, cancellation);
+                    gone.Add(volume);
+                }
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
             {
                 // Somebody else has purged or restored it since it was listed.
             }
         }
+    }
+
+    // A removal that is dated in the future, or before the volume or one of its snapshots was made, has its date from a
+    // wrong clock. Its time in the trash then begins anew. Returns false if the date can be right.
+    private async ValueTask<bool> TryRedateAsync(
+        TrashedVolume volume,
+        DateTimeOffset now,
+        CancellationToken cancellation
+    )
+    {
+        long pool = (await store.Directory.FindPoolAsync(volume.Name, cancellation)).Id;
+        long removed = (volume.Removed + ClusterClock.Tolerance).ToUnixTimeMilliseconds();
+        bool isMisdated =
+            volume.Removed > now + ClusterClock.Tolerance
+            || (
+                await store.Headers.ReadHeaderAsync(pool, volume.Key, volume.Id, cancellation)
+                    is { IsRemoving: false } info
+                && info.Snapshots.All.Select(snapshot => snapshot.CreatedUnixMilliseconds)
+                    .Append(info.CreatedUnixMilliseconds)
+                    .Any(made => made > removed && made <= now.ToUnixTimeMilliseconds())
+            );
+        if (isMisdated)
+        {
+            byte[] key = Encoding.UTF8.GetBytes(volume.Key.Name);
+            TrashedVolume anew = volume with { Removed = now, Expires = now + (volume.Expires - volume.Removed) };
+            ObjectOperation change = new ObjectOperation()
+                .Add(OperationCode.CompareOmap, key: key, value: volume.Encode())
+                .Add(OperationCode.SetOmap, key: key, value: anew.Encode());
+            ResultCode result = await store.Client.TryRunAsync(
+                pool,
+                VolumeObjects.Directory,
+                change,
+                cancellation,
+                evenIfFull: true
+            );
+            ObjectCalls.ThrowUnless(
+                result is ResultCode.Ok or ResultCode.GuardFailed,
+                result,
+                "correct a date in the trash"
+            );
+        }
+
+        return isMisdated;
     }
 
     // With a command's lock.

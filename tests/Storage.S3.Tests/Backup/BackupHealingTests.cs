@@ -118,7 +118,7 @@ public sealed class BackupHealingTests
         image.Write(0, _random.Bytes(10));
         await repository.BackUpAsync(image, second: 1);
         IReadOnlyList<BackupName> both = await repository.ListAsync("vm", default);
-        Assert.Single(await expired.ExpireAsync(both, new Retention(1, 0, 0, 0, 0), default));
+        Assert.Single(await expired.ExpireAsync(both, new Retention(1, 0, 0, 0, 0), DateTimeOffset.MaxValue, default));
         Assert.False(await expired.IsCollectionDueAsync(default));
         clock.Ahead = TimeSpan.FromHours(25);
         Assert.True(await expired.IsCollectionDueAsync(default));

@@ -194,7 +194,10 @@ public sealed class BackupTests
         [
             .. Enumerable.Range(0, 24 * 100).Select(hour => new BackupName("vm", now.AddHours(-hour), (uint)hour)),
         ];
-        HashSet<BackupName> expired = [.. new Retention(2, 3, 4, 3, 3).FindExpired(backups)];
+        HashSet<BackupName> expired =
+        [
+            .. new Retention(2, 3, 4, 3, 3).FindExpired([.. Enumerable.Reverse(backups)], one => one.Time),
+        ];
         Assert.Equal(
             [
                 "2026-03-15T12",
@@ -210,7 +213,10 @@ public sealed class BackupTests
             ],
             backups.Where(backup => !expired.Contains(backup)).Select(backup => $"{backup.Time:yyyy-MM-ddTHH}")
         );
-        Assert.Empty(new Retention(0, 0, 0, 0, 0).FindExpired(backups));
-        Assert.Equal(backups.Length - 1, new Retention(0, 0, 1, 0, 0).FindExpired(backups).Count);
+        Assert.Empty(new Retention(0, 0, 0, 0, 0).FindExpired([.. Enumerable.Reverse(backups)], one => one.Time));
+        Assert.Equal(
+            backups.Length - 1,
+            new Retention(0, 0, 1, 0, 0).FindExpired([.. Enumerable.Reverse(backups)], one => one.Time).Count
+        );
     }
 }

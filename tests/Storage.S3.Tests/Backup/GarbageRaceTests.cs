@@ -91,6 +91,23 @@ public sealed class GarbageRaceTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task ACollectionWhoseClockIsAheadDoesNotLetABackupWithoutChunksCount()
+    {
+        await RunUntilAsync(Collect(s_impatient), null);
+        _bucket.Age = TimeSpan.FromMinutes(1);
+        var clock = new SkippingClock { Ahead = TimeSpan.FromDays(40) };
+        using Repository ahead = await Repository.OpenAsync(_bucket, null, false, clock, s_sessions, default);
+        await new GarbageCollector(ahead, null).RunAsync(default);
+
+        await Assert.ThrowsAsync<BackupException>(() => RunUntilAsync(_running, null));
+        Assert.Equal(0, await RestoreAllAsync());
+
+        _bucket.Age = clock.Ahead;
+        await new GarbageCollector(ahead, null).RunAsync(default);
+        Assert.Equal(["config"], _bucket.Objects.Keys);
+    }
+
+    [Fact]
     public async Task ABackupInDoubtKeepsItsChunksAndCountsAgain()
     {
         await RunUntilAsync(_running, null);

@@ -21,6 +21,9 @@ internal sealed class MemoryBucket : IBucket
     /// <summary>Runs once, after the next read has found its answer and before the reader gets it.</summary>
     public Func<Task>? AfterNextRead { get; set; }
 
+    /// <summary>How old every object is by the store's clock; null for a store that tells no times.</summary>
+    public TimeSpan? Age { get; set; }
+
     /// <summary>Lets so many more chunks be written; those after them fail.</summary>
     public void FailAfter(int chunks) => _writesLeft = chunks;
 
@@ -36,6 +39,9 @@ internal sealed class MemoryBucket : IBucket
 
         return content;
     }
+
+    public Task<StoreDates> ReadDatesAsync(string name, CancellationToken cancellation) =>
+        Task.FromResult(new StoreDates(DateTimeOffset.UnixEpoch + Age, DateTimeOffset.UnixEpoch));
 
     public async Task WriteAsync(string name, byte[] content, CancellationToken cancellation)
     {

@@ -96,6 +96,32 @@ public sealed class UsageArchiveTests
     }
 
     [Fact]
+    public async Task AGatewayWhoseClockWasAheadCountsForThePresentAgain()
+    {
+        var gateway = new UsageLedger(_client, "gateway");
+        await WriteAsync(gateway, s_made, 5, "1");
+        await WriteAsync(gateway, s_made.AddYears(1), 100, "1");
+        await WriteAsync(gateway, s_made, 2, "1");
+        await WriteAsync(gateway, s_made, 1, "1");
+
+        Assert.Equal(8, (await SumAsync(s_january, s_february)).Writes);
+    }
+
+    [Fact]
+    public async Task HoursThatAWrongClockHasClosedEarlyAreBilledWhenTheyEndWithTheirRealSizes()
+    {
+        await WriteAsync(new UsageLedger(_client, "gateway"), s_february, 5);
+        await Archive.CloseAsync(s_february, default);
+        await Archive.CloseAsync(s_february.AddDays(1), default);
+        Assert.Equal(10, (await SumAsync(s_february, s_february.AddHours(1))).Allocated);
+
+        // The volume has gone meanwhile.
+        var emptied = new UsageArchive(_client, Buckets, _ => Task.FromResult(new Census(s_made, [], [])));
+        await emptied.CloseAsync(s_february.AddHours(1), default);
+        Assert.Equal((5, 0, 0), await SumAsync(s_february, s_february.AddHours(1)));
+    }
+
+    [Fact]
     public async Task AnHourThatRelease14HasClosedWithoutTenuresCountsOnce()
     {
         await WriteAsync(new UsageLedger(_client, "gateway"), s_made, 5);
