@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Services;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
@@ -34,6 +35,14 @@ internal sealed class JobProcesses(SimulatedCluster cluster, IObjectClient clien
 
     /// <summary>Starts a command.</summary>
     public ClusterServices NewCommand() => StartDisturbed("command", draws.Next(2) == 0 ? 35 : 80).Services;
+
+    /// <summary>Starts a process that dates its work wrongly, as one of release 1.5 with a wrong clock did.</summary>
+    public ClusterServices NewMisled(TimeSpan ahead)
+    {
+        TimeProvider right = Steady.Context.Time;
+        var wrong = new ClusterClock(time, () => new TimeReading(TimeState.Agreed, right.GetUtcNow() + ahead));
+        return new JobProcess(new DyingCommand(cluster, client, int.MaxValue), "misled", wrong, draws).Services;
+    }
 
     /// <summary>Starts the gateways.</summary>
     /// <returns>A task that ends with <see cref="EndAsync"/>, or when one of them has met a bug.</returns>

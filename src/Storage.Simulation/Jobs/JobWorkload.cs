@@ -14,7 +14,8 @@ namespace Storage.Simulation.Jobs;
 /// <summary>
 /// A user who asks for rollbacks, copies, flattens and moves, through commands and gateways that are killed or paused
 /// after any step. While a job is unfinished, the user cancels it, gives rival commands, and lets a guest write. When
-/// it has ended, every volume must hold what the model says. A <see cref="ScheduledDisk"/> runs beside that.
+/// it has ended, every volume must hold what the model says. A <see cref="ScheduledDisk"/> and a
+/// <see cref="DiscardedDisk"/> are checked beside that.
 /// </summary>
 internal sealed class JobWorkload : Workload
 {
@@ -46,13 +47,15 @@ internal sealed class JobWorkload : Workload
             _snapshots[snapshot] = [.. _disk.Content];
         }
 
-        ScheduledDisk? scheduled = Draws.Next(3) == 0 ? await ScheduledDisk.CreateAsync(_processes) : null;
+        ScheduledDisk? scheduled = Draws.Next(3) == 0 ? await ScheduledDisk.CreateAsync(_processes, Draws) : null;
+        DiscardedDisk? discarded = Draws.Next(3) == 0 ? await DiscardedDisk.CreateAsync(_processes, Draws) : null;
         Task gateways = _processes.StartGateways();
         TimeSpan end = Loop.TrueNow + _cluster.Scenario.Duration;
         for (; (Loop.TrueNow < end || _round == 0) && !gateways.IsCompleted; _round++)
         {
             await _disk.WriteAsync(Draws);
             await (scheduled?.WriteAsync(Draws) ?? Task.CompletedTask);
+            await (discarded?.PurgeAsync(_cluster.Coverage) ?? Task.CompletedTask);
             await (
                 Draws.Next(8) switch
                 {
@@ -70,6 +73,11 @@ internal sealed class JobWorkload : Workload
         await _disk.ExpectAsync("in the end");
         await RemoveAsync(_disk.Name);
         await (scheduled is null ? Task.CompletedTask : RemoveAsync(scheduled.Name));
+        if (discarded is not null)
+        {
+            await discarded.CheckAsync();
+            await RemoveAsync(discarded.Name);
+        }
     }
 
     private static void Expect(bool holds, string otherwise)

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Services;
 using Storage.Simulation.Clusters;
@@ -9,13 +10,16 @@ using Storage.Simulation.Tracing;
 namespace Storage.Simulation.Jobs;
 
 /// <summary>A volume whose guest counts upwards, and of which a schedule takes a snapshot each second. A snapshot must
-/// hold what was written before its due time. The schedule must keep its two newest ones, and the user's own.</summary>
+/// hold what was written before its due time. The schedule must keep its two newest ones, and the user's own.
+/// A clock that is days ahead may have made its first run, which must neither stop it nor cost a good snapshot.
+/// </summary>
 internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
 {
     private const int Kept = 2;
     private const string UsersOwn = "often-20000101T000000Z-00000000";
 
     private readonly List<DateTimeOffset> _writes = [];
+    private bool _wasMisled;
 
     public VolumeName Name => disk.Name;
 
@@ -23,7 +27,7 @@ internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
 
     private string ScheduleName => $"{Name.Pool}/often";
 
-    public static async Task<ScheduledDisk> CreateAsync(JobProcesses processes)
+    public static async Task<ScheduledDisk> CreateAsync(JobProcesses processes, Random draws)
     {
         ModelDisk disk = await ModelDisk.CreateAsync(processes, new VolumeName(SimulatedCluster.PoolName, "scheduled"));
         await processes.InsistAsync(store => store.CreateSnapshotAsync(disk.Name with { Snapshot = UsersOwn }));
@@ -35,7 +39,13 @@ internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
             Keep = new BackupRetention { Last = Kept },
         };
         await processes.Steady.Schedules.CreateAsync(request, Caller.Self, default);
-        return new ScheduledDisk(processes, disk);
+        var scheduled = new ScheduledDisk(processes, disk);
+        if (draws.Next(2) == 0 && processes.Steady.Context.Client.Map!.Level >= FormatLevel.SchedulesReturn)
+        {
+            await scheduled.RunOnceAtAsync(processes.NewMisled(TimeSpan.FromDays(1 + draws.Next(1000))));
+        }
+
+        return scheduled;
     }
 
     public async Task WriteAsync(Random draws)
@@ -44,22 +54,23 @@ internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
         _writes.Add(User.Context.Time.GetUtcNow());
     }
 
-    /// <summary>Waits for a run after the last write, removes the schedule, and compares its snapshots.</summary>
+    /// <summary>Waits for some runs after the last write, removes the schedule, and compares its snapshots.</summary>
     public async Task CheckAsync(Coverage coverage)
     {
-        string lastWrite = Times.Text(_writes[^1]);
-        Schedule schedule;
-        do
+        Schedule schedule = await AwaitRunAsync(Times.Text(_writes[^1]));
+        for (int runs = 1; runs < Kept; runs++)
         {
-            await Task.Delay(TimeSpan.FromSeconds(0.1), User.Context.Time);
-            schedule = await User.Schedules.GetAsync(new() { Schedule = ScheduleName }, Caller.Self, default);
-        } while (string.CompareOrdinal(schedule.LastRun, lastWrite) <= 0 || schedule.HasError);
+            schedule = await AwaitRunAsync(schedule.LastRun);
+        }
 
         await User.Schedules.RemoveAsync(new() { Schedule = ScheduleName }, Caller.Self, default);
         await processes.EndAsync();
 
-        // A run that had begun before the removal may have added one more.
-        IReadOnlyList<VolumeSnapshot> all = await User.Context.Store.ListSnapshotsAsync(Name);
+        // A run that had begun before the removal may have added one more. Those from the future stay besides.
+        IReadOnlyList<VolumeSnapshot> all =
+        [
+            .. (await User.Context.Store.ListSnapshotsAsync(Name)).Where(one => !IsAhead(Times.Text(DueOf(one.Name)))),
+        ];
         string[] names = [.. all.Where(one => one.State == SnapshotState.Ready).Select(one => one.Name)];
         if (names is not [UsersOwn, ..] || !names.Contains(schedule.LastSnapshot) || all.Count > Kept + 2)
         {
@@ -68,20 +79,66 @@ internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
             );
         }
 
+        if (names.Length < 1 + Kept)
+        {
+            throw new SimulationFailedException(
+                $"the schedule has kept too few good snapshots: {schedule.LastSnapshot}"
+            );
+        }
+
         foreach (string name in names.Skip(1))
         {
-            var due = DateTimeOffset.ParseExact(
-                name.Split('-')[1],
-                "yyyyMMdd'T'HHmmss'Z'",
-                CultureInfo.InvariantCulture,
-                DateTimeStyles.AssumeUniversal
-            );
-            if ((await disk.ReadAsync(name))[0] < _writes.Count(time => time < due))
+            if ((await disk.ReadAsync(name))[0] < _writes.Count(time => time < DueOf(name)))
             {
                 throw new SimulationFailedException($"snapshot {name} lacks what was written before it was due");
             }
         }
 
         coverage.Count("job.schedule_checked");
+        if (_wasMisled)
+        {
+            coverage.Count("job.schedule_brought_back");
+        }
+    }
+
+    private static DateTimeOffset DueOf(string snapshot) =>
+        DateTimeOffset.ParseExact(
+            snapshot.Split('-')[1],
+            "yyyyMMdd'T'HHmmss'Z'",
+            CultureInfo.InvariantCulture,
+            DateTimeStyles.AssumeUniversal
+        );
+
+    private async Task RunOnceAtAsync(ClusterServices gateway)
+    {
+        _wasMisled = true;
+        using var stop = new CancellationTokenSource();
+        Task running = gateway.Runner.RunAsync(static _ => { }, stop.Token);
+        while (!(await PollAsync()).HasLastRun) { }
+
+        stop.Cancel();
+        await running;
+    }
+
+    // A run that was due after a time and not in the future, and has had no trouble.
+    private async Task<Schedule> AwaitRunAsync(string after)
+    {
+        while (true)
+        {
+            Schedule schedule = await PollAsync();
+            if (string.CompareOrdinal(schedule.LastRun, after) > 0 && !IsAhead(schedule.LastRun) && !schedule.HasError)
+            {
+                return schedule;
+            }
+        }
+    }
+
+    private bool IsAhead(string time) =>
+        string.CompareOrdinal(time, Times.Text(User.Context.Time.GetUtcNow() + ClusterClock.Tolerance)) > 0;
+
+    private async Task<Schedule> PollAsync()
+    {
+        await Task.Delay(TimeSpan.FromSeconds(0.1), User.Context.Time);
+        return await User.Schedules.GetAsync(new() { Schedule = ScheduleName }, Caller.Self, default);
     }
 }

@@ -144,6 +144,7 @@ public static class StandardRuns
                 "job.copy_replaced",
                 "job.ended_before_its_command",
                 "job.rollback_replaced",
+                "job.schedule_brought_back",
                 "job.schedule_checked",
                 "job.taken_over",
                 "s3.bucket_removed",
