@@ -115,7 +115,7 @@ public sealed class OsdProcess(
             .ConfigureAwait(false);
         OsdDisk.Relink(folder);
         ulong instance = ClientSession.RandomId();
-        SmartWatch smart = _smart = SmartWatch.Of(folder);
+        SmartWatch smart = _smart = SmartWatch.Of(folder, context.Warn);
         var options = new OsdOptions
         {
             Instance = instance,

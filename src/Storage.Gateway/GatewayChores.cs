@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Block;
 using Storage.Reactor;
 using Storage.Volumes;
@@ -9,7 +10,7 @@ namespace Storage.Gateway;
 /// <see cref="FinishAsync"/>.</summary>
 /// <param name="core">The gateway.</param>
 /// <param name="inform">Takes a line for the log about something that was done.</param>
-[System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "Its source has no timer.")]
+[SuppressMessage("Design", "CA1001", Justification = "Its source has no timer.")]
 public sealed class GatewayChores(GatewayCore core, Action<string> inform)
 {
     private const string Metering = "the writing of usage";

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using Grpc.Core;
 using Storage.Cluster;
 using Storage.Invariants;
+using Storage.Reactor;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
@@ -23,8 +24,12 @@ public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<str
     private static readonly AdminClientOptions s_hurry = new() { Timeout = TimeSpan.FromSeconds(15) };
 
     private readonly CancellationTokenSource _ending = new();
+    private readonly ChoreRunner _chores = new(TimeProvider.System, (line, _) => warning?.Invoke(line))
+    {
+        Describe = static failure => failure is RpcException rpc ? rpc.Status.Detail : failure.Message,
+    };
     private Task _running = Task.CompletedTask;
-    private string? _failure;
+    private bool _isWell;
     private long _restsUntil;
     private uint _followedStep;
 
@@ -44,15 +49,14 @@ public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<str
     /// <returns>Whether all went well.</returns>
     public async Task<bool> LookAsync(CancellationToken cancellation)
     {
-        string? chore = Chore is null ? null : await FailureOfAsync(Chore(cancellation)).ConfigureAwait(false);
-        string? failure = await FailureOfAsync(KeepAsync(cancellation)).ConfigureAwait(false) ?? chore;
-        if (failure is not null && failure != _failure)
-        {
-            warning?.Invoke($"the identity in {identity.Folder} is not kept up to date: {failure}");
-        }
-
-        _failure = failure;
-        return failure is null;
+        bool isDone =
+            Chore is not { } chore
+            || await _chores
+                .TryAsync($"the upkeep of the files beside {identity.Folder}", cancellation, () => chore(cancellation))
+                .ConfigureAwait(false);
+        string what = $"the upkeep of the identity in {identity.Folder}";
+        return await _chores.TryAsync(what, cancellation, () => KeepAsync(cancellation)).ConfigureAwait(false)
+            && isDone;
     }
 
     /// <summary>Gets a new certificate now.</summary>
@@ -101,21 +105,6 @@ public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<str
         _ending.Dispose();
     }
 
-    private static async Task<string?> FailureOfAsync(Task step)
-    {
-        try
-        {
-            await step.ConfigureAwait(false);
-            return null;
-        }
-#pragma warning disable CA1031 // told, and tried again: a keeper that ended would be missed only days later
-        catch (Exception e) when (e is not OperationCanceledException)
-#pragma warning restore CA1031
-        {
-            return e is RpcException rpc ? rpc.Status.Detail : e.Message;
-        }
-    }
-
     private async Task KeepAsync(CancellationToken cancellation)
     {
         identity.Reload();
@@ -159,19 +148,12 @@ public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<str
             );
     }
 
-    private async Task RunAsync()
-    {
-        try
-        {
-            while (true)
-            {
-                bool isWell = await LookAsync(_ending.Token).ConfigureAwait(false);
-                await Task.Delay(isWell && !IsUnneeded ? s_look : s_seldom, _ending.Token).ConfigureAwait(false);
-            }
-        }
-        catch (OperationCanceledException) when (_ending.IsCancellationRequested)
-        {
-            // The end of the process.
-        }
-    }
+    private Task RunAsync() =>
+        _chores.RepeatAsync(
+            "the keeper of the identity",
+            () => _isWell && !IsUnneeded ? s_look : s_seldom,
+            async () => _isWell = await LookAsync(_ending.Token).ConfigureAwait(false),
+            _ending.Token,
+            beginsAtOnce: true
+        );
 }

@@ -1,6 +1,5 @@
 using Storage.Block;
 using Storage.Cluster;
-using Storage.Invariants;
 using Storage.Reactor;
 using Storage.Volumes;
 
@@ -25,6 +24,7 @@ internal sealed class TargetWatcher(
     private static readonly TimeSpan s_afterFailure = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_discoveryPause = TimeSpan.FromSeconds(2);
 
+    private readonly ChoreRunner _chores = new(store.Time, (line, _) => warn(line));
     private readonly Dictionary<TargetId, WatchedTarget> _targets = [];
     private readonly Dictionary<long, ulong> _changes = [];
     private readonly HashSet<long> _polled = [];
@@ -90,7 +90,7 @@ internal sealed class TargetWatcher(
         while (_targets.Count + _hosts.Count > 0)
         {
             await Task.Delay(s_period, store.Time);
-            await GuardAsync(async () =>
+            await GuardAsync("targets", async () =>
             {
                 foreach (TargetTable table in await store.Targets.TablesAsync(default))
                 {
@@ -125,7 +125,7 @@ internal sealed class TargetWatcher(
 
     private async Task PollAsync(TargetTable table)
     {
-        await GuardAsync(async () =>
+        await GuardAsync($"the targets of pool {table.Pool}", async () =>
         {
             ulong change = await table.ReadChangeAsync(default);
             if (change == _changes.GetValueOrDefault(table.Pool))
@@ -168,7 +168,7 @@ internal sealed class TargetWatcher(
 
         (watched.IsStale, watched.IsReading) = (false, true);
         Listener[] earlier = [.. watched.Listeners];
-        bool isRead = await GuardAsync(async () =>
+        bool isRead = await GuardAsync($"target {watched.Id}", async () =>
         {
             watched.Stored = await FindUnlessDamagedAsync(watched.Id);
             Array.ForEach(earlier, listener => listener.IsCompared = true);
@@ -200,7 +200,7 @@ internal sealed class TargetWatcher(
         }
 
         (watched.IsStale, watched.IsReading) = (false, true);
-        bool isRead = await GuardAsync(async () =>
+        bool isRead = await GuardAsync($"the targets of host {watched.Name}", async () =>
         {
             HashSet<TargetId>? before = watched.Targets;
             (List<TargetId> listed, bool isWhole) = await listOfHost(watched.Name);
@@ -232,21 +232,12 @@ internal sealed class TargetWatcher(
         }
     }
 
-    private async Task<bool> GuardAsync(Func<Task> work)
+    // If the watching ended, hosts that were removed would stay connected.
+    private async Task<bool> GuardAsync(string what, Func<Task> work)
     {
-        try
-        {
-            await work();
-            return true;
-        }
-#pragma warning disable CA1031 // If the watching ended, hosts that were removed would stay connected.
-        catch (Exception e) when (e is not InvariantException)
-#pragma warning restore CA1031
-        {
-            warn($"cannot follow the changes of targets, and will try again: {e.Message}");
-            await Task.Delay(s_afterFailure, store.Time);
-            return false;
-        }
+        bool isDone = await _chores.TryAsync($"the watch of {what}", CancellationToken.None, work);
+        await Task.Delay(isDone ? TimeSpan.Zero : s_afterFailure, store.Time);
+        return isDone;
     }
 
     private sealed class WatchedTarget(TargetId id)

@@ -137,7 +137,13 @@ public sealed class SmartTests : IDisposable
         DiskHealth asked = await source.AskAsync("fake", saves: true, CancellationToken.None);
         Assert.Equal(DiskCondition.Failing, asked.Condition);
 
-        await using var watch = new SmartWatch(["fake"], source, asksItself: false, TimeSpan.FromMilliseconds(10));
+        await using var watch = new SmartWatch(
+            ["fake"],
+            source,
+            asksItself: false,
+            TimeSpan.FromMilliseconds(10),
+            Assert.Fail
+        );
         Assert.True(SpinWait.SpinUntil(() => watch.Disks.Count == 1, TimeSpan.FromSeconds(30)));
         Assert.Equal(asked, watch.Disks[0]);
         File.SetLastWriteTimeUtc(Path.Combine(source.Folder, "fake.json"), DateTime.UtcNow.AddHours(-2));

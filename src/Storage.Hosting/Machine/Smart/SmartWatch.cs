@@ -1,4 +1,5 @@
 using Storage.Messaging;
+using Storage.Reactor;
 
 namespace Storage.Machine.Smart;
 
@@ -16,8 +17,20 @@ public sealed class SmartWatch : IAsyncDisposable
     /// <param name="source">Where their data comes from.</param>
     /// <param name="asksItself">Run smartctl, which needs root; else read the saved documents.</param>
     /// <param name="interval">Between two readings.</param>
-    public SmartWatch(string[] disks, SmartSource source, bool asksItself, TimeSpan interval) =>
-        _running = Task.Run(() => RunAsync(disks, source, asksItself, interval));
+    /// <param name="warn">Takes a line about a reading that has failed.</param>
+    public SmartWatch(string[] disks, SmartSource source, bool asksItself, TimeSpan interval, Action<string> warn)
+    {
+        var chores = new ChoreRunner(TimeProvider.System, (line, _) => warn(line));
+        _running = Task.Run(() =>
+            chores.RepeatAsync(
+                "the reading of SMART data",
+                interval,
+                () => ReadAsync(disks, source, asksItself),
+                _stop.Token,
+                beginsAtOnce: true
+            )
+        );
+    }
 
     /// <summary>The newest verdicts. Any thread.</summary>
     public IReadOnlyList<DiskHealth> Disks => _disks;
@@ -26,12 +39,13 @@ public sealed class SmartWatch : IAsyncDisposable
     public IReadOnlyList<EmptyDisk> EmptyDisks => _empty;
 
     /// <summary>Watches the disks of the OSD in a folder.</summary>
-    public static SmartWatch Of(string folder) =>
+    public static SmartWatch Of(string folder, Action<string> warn) =>
         new(
             PhysicalDisks.OfOsd(folder),
             SmartSource.Installed,
             Environment.IsPrivilegedProcess,
-            Environment.IsPrivilegedProcess ? TimeSpan.FromMinutes(10) : TimeSpan.FromSeconds(20)
+            Environment.IsPrivilegedProcess ? TimeSpan.FromMinutes(10) : TimeSpan.FromSeconds(20),
+            warn
         );
 
     /// <inheritdoc/>
@@ -42,37 +56,26 @@ public sealed class SmartWatch : IAsyncDisposable
         _stop.Dispose();
     }
 
-    private async Task RunAsync(string[] names, SmartSource source, bool asksItself, TimeSpan interval)
+    private async Task ReadAsync(string[] names, SmartSource source, bool asksItself)
     {
-        try
+        var found = new DiskHealth[names.Length];
+        for (int i = 0; i < names.Length; i++)
         {
-            while (true)
+            found[i] = asksItself
+                ? await source.AskAsync(names[i], saves: false, _stop.Token).ConfigureAwait(false)
+                : source.ReadSaved(names[i]);
+
+            // A failing disk that no longer answers has not got better.
+            if (
+                found[i].Condition == DiskCondition.Unknown
+                && _disks.ElementAtOrDefault(i) is { Condition: DiskCondition.Failing } before
+            )
             {
-                var found = new DiskHealth[names.Length];
-                for (int i = 0; i < names.Length; i++)
-                {
-                    found[i] = asksItself
-                        ? await source.AskAsync(names[i], saves: false, _stop.Token).ConfigureAwait(false)
-                        : source.ReadSaved(names[i]);
-
-                    // A failing disk that no longer answers has not got better.
-                    if (
-                        found[i].Condition == DiskCondition.Unknown
-                        && _disks.ElementAtOrDefault(i) is { Condition: DiskCondition.Failing } before
-                    )
-                    {
-                        found[i] = before;
-                    }
-                }
-
-                _disks = found;
-                _empty = new EmptyDiskFile(source.Folder).Read();
-                await Task.Delay(interval, _stop.Token).ConfigureAwait(false);
+                found[i] = before;
             }
         }
-        catch (OperationCanceledException) when (_stop.IsCancellationRequested)
-        {
-            // The OSD stops.
-        }
+
+        _disks = found;
+        _empty = new EmptyDiskFile(source.Folder).Read();
     }
 }
