@@ -185,6 +185,9 @@ public static class FormatLevel
     /// older ones would leave stale.</summary>
     public const byte ClusterTime = NamedLosses;
 
+    /// <summary>OSDs take the order to check their stores' own files; older ones would refuse it.</summary>
+    public const byte StoreScrubs = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

@@ -11,12 +11,14 @@ using Storage.Daemons.Monitors;
 using Storage.Daemons.Web;
 using Storage.Hosting;
 using Storage.Hosting.Faults;
+using Storage.Hosting.Folders;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.MirrorTransport;
 using Storage.Monitor;
 using Storage.Monitor.Admin;
 using Storage.Reactor;
+using Storage.Reactor.Files;
 using Storage.Security;
 
 namespace Storage.Daemons;
@@ -76,6 +78,9 @@ public sealed class MonitorProcess(
                         Place =
                             $"host {context.Label.Host}, folder {folder}"
                             + (Machine.Disks.Disk.Holding(folder) is { } disk ? $", device {disk.Description}" : ""),
+                        Reserve = new ReserveFile(folder, 4 * FileRaftStorage.DefaultSegmentBytes),
+                        CheckOtherFiles = findings =>
+                            FolderCheck.Run(folder, context.Home, () => MonitorStore.Read(folder), findings),
                         DiskWorker = points is null ? _disk : new FaultyDiskWorker(_disk, points, _thread.Loop),
                     },
                     ClientSession.NewRandom(),

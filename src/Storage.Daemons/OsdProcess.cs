@@ -28,6 +28,8 @@ public sealed class OsdProcess(
     string? bind = null
 ) : IDaemon
 {
+    private const long DatabaseReserveBytes = 64 << 20;
+
     private static readonly TimeSpan s_hopelessStall = TimeSpan.FromSeconds(10);
 
     private FaultSocket? _faults;
@@ -147,6 +149,9 @@ public sealed class OsdProcess(
                         RecountProgress = LogRecount,
                         OpenReadCache = OpenReadCache,
                         OpenDatabaseProbe = OpenDatabaseProbe,
+                        DatabaseReserveBytes = DatabaseReserveBytes,
+                        CheckOtherFiles = findings =>
+                            FolderCheck.Run(folder, context.Home, () => DaemonFile.Read(folder, file.Role), findings),
                     }
                 );
                 context.Web = WebPort.Open(context, options.ListenAddress, bind);

@@ -355,6 +355,7 @@ public sealed class MonitorDaemon : IDisposable
         _parts.Disk.Tick();
         _parts.QuorumLinks.Tick();
         _parts.Fitness.Tick();
+        _parts.Scrubs.Tick();
         _parts.Bulletins.Tick();
         _parts.History.Judge();
         _parts.BadLinks.Tick(_context.Loop.Now);

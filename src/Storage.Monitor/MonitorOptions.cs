@@ -40,6 +40,12 @@ public sealed record MonitorOptions
     /// <summary>Makes the calls to its storage; null to make them on its loop.</summary>
     public IDiskWorker? DiskWorker { get; init; }
 
+    /// <summary>Holds room for its log, in case somebody else fills its file system; null for none.</summary>
+    public Reactor.Files.ReserveFile? Reserve { get; init; }
+
+    /// <summary>Checks what a start needs beside its storage. It is called as that is; may be null.</summary>
+    public Action<Reactor.Files.FileFindings>? CheckOtherFiles { get; init; }
+
     /// <summary>Rules of map changes: when an OSD is marked down, out, full.</summary>
     public MonitorPolicy Policy { get; init; } = new();
 

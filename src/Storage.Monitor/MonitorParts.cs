@@ -33,6 +33,7 @@ internal sealed class MonitorParts
         Driver = new RaftDriver(context, Roster, Disk, Messenger);
         Membership = new Membership(context, Roster, Peers, Sessions, Messenger, Driver);
         Bulletins = new BulletinExchange(context, Roster, Peers, Driver, Disk);
+        Scrubs = new MonitorScrubs(context, Roster, Disk, Bulletins);
         OwnLinks = new LinkWatch(context.Loop, context.Transport);
         QuorumLinks = new QuorumLinks(context, Roster);
         BadLinks = new BadLinks(context.Leader);
@@ -102,7 +103,7 @@ internal sealed class MonitorParts
         new DiskVerbs(leader).AddTo(verbs);
         new DiskKeyVerbs(leader, context.State).AddTo(verbs);
         new StretchVerbs(leader, links).AddTo(verbs);
-        new PgOrderVerbs(context, OsdRequests).AddTo(verbs);
+        new PgOrderVerbs(context, OsdRequests, new StoreScrubOrders(context, OsdRequests, Scrubs)).AddTo(verbs);
         new OsdOrderVerbs(context, OsdRequests).AddTo(verbs);
         new MonitorVerbs(context, Roster, Sessions, Driver, Status).AddTo(verbs);
     }
@@ -122,6 +123,8 @@ internal sealed class MonitorParts
     public MonitorDisk Disk { get; }
 
     public BulletinExchange Bulletins { get; }
+
+    public MonitorScrubs Scrubs { get; }
 
     public MonitorFitness Fitness { get; }
 

@@ -106,6 +106,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
             }
 
             _scrubs.Tick();
+            _storeScrubs.Tick();
             _lossCheck.Tick();
         }
 

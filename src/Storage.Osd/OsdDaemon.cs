@@ -29,6 +29,7 @@ public sealed partial class OsdDaemon
     private readonly LossCheck _lossCheck;
     private readonly RecoverySlots _slots;
     private readonly ScrubTurns _scrubs;
+    private readonly StoreScrubs _storeScrubs;
     private readonly DatabaseRoom _database;
     private readonly DiskSpace _space;
     private readonly DiskWatch _disk;
@@ -83,6 +84,7 @@ public sealed partial class OsdDaemon
         _logs = new LogLengths(_state, _groups);
         _slots = new RecoverySlots(_state, _groups);
         _scrubs = new ScrubTurns(_state, _groups);
+        _storeScrubs = new StoreScrubs(_state, _work, () => _host!.IsScrubTime, ended: () => _reports!.OnChange());
         _database = new DatabaseRoom(_state);
         _space = new DiskSpace(_state, _database);
         _disk = new DiskWatch(_state, s_tick);
@@ -101,8 +103,18 @@ public sealed partial class OsdDaemon
         _clients = new ClientGate(_state, _groups, _follower, _monitor, _work, _operations, _accepted, policy);
         _inbound = new InboundPeers(_accepted);
         _boot = new BootRequests(_state, _membership, _monitor, _peers, _database, _disk);
-        _reports = new StatisticsReports(_state, _monitor, _groups, _space, _database, _disk, _operations, policy);
-        _orders = new MonitorOrders(_state, _groups, _scrubs, _reports, _operations, policy);
+        _reports = new StatisticsReports(
+            _state,
+            _monitor,
+            _groups,
+            _space,
+            _database,
+            _disk,
+            _storeScrubs,
+            _operations,
+            policy
+        );
+        _orders = new MonitorOrders(_state, _groups, _scrubs, _storeScrubs, _reports, _operations, policy);
         _host = new GroupHost(
             _state,
             _maps,

@@ -112,6 +112,19 @@ public static partial class HealthCodes
             "If the warning stays, `storage pg list-inconsistent PG` names the objects."
         );
 
+    public static HealthCode OsdStoreDamaged { get; } =
+        s_disks.Warning(
+            "OSD_STORE_DAMAGED",
+            """
+            An OSD has found [damage in the files that its next start needs](../operate/operations.md#damaged-files),
+            and could not mend it. The OSD may stop at any time, and none of its PGs counts as verified.
+            """,
+            """
+            Do not restart the OSD. Run `storage osd out N`, wait until its data has moved, and make it anew with
+            `storage osd replace N`. If no other OSD can take the data, replace it at once, but one OSD at a time.
+            """
+        );
+
     public static HealthCode OsdLostWrites { get; } =
         s_disks.Warning(
             "OSD_LOST_WRITES",

@@ -31,6 +31,16 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode MonStoreDamaged { get; } =
+        s_monitors.Warning(
+            "MON_STORE_DAMAGED",
+            """
+            A monitor has found [damage in the files that its next start needs](../operate/operations.md#damaged-files),
+            and could not mend it.
+            """,
+            "Do not restart it. Add a monitor on a sound disk with `storage mon add`, and then remove this one."
+        );
+
     public static HealthCode MonDiskFull { get; } =
         s_monitors.Warning(
             "MON_DISK_FULL",

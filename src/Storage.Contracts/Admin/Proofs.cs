@@ -5,6 +5,10 @@ public sealed partial class Proof
     /// <summary><see cref="Unknown"/> of a PG that is clean, and whose comparison runs or waits for its turn.</summary>
     public const string Comparing = "being compared";
 
+    /// <summary>How <see cref="Unknown"/> ends, after a daemon's name, if the copies are equal but that daemon may not
+    /// start again.</summary>
+    public const string HasDamagedFiles = " has damaged files";
+
     /// <summary><see cref="Unknown"/> of a PG that is clean and has no receipt.</summary>
     public const string NeverCompared = "never compared";
 }

@@ -2,7 +2,6 @@ using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Faults;
-using Storage.Machine;
 using Storage.Machine.Disks;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Device;
@@ -106,7 +105,6 @@ public static class OsdFolder
     )
     {
         OsdDisk.RequireDatabase(folder);
-        FolderSpace.Require(OsdDisk.IsOnDisk(folder) ? Path.Combine(folder, DiskObjectStore.DatabaseName) : folder);
         string path = Path.Combine(folder, DiskObjectStore.BlockFileName);
         IBlockDevice device = BlockDevices.Open(loop, path);
         opened?.Invoke(device);

@@ -440,6 +440,9 @@ public sealed record OsdStatistics(
     /// <summary>How its devices have answered; sent only together with <see cref="Database"/>.</summary>
     public IReadOnlyList<DeviceReport> Devices { get; init; } = [];
 
+    /// <summary>What is wrong with its store; sent only together with <see cref="Database"/>.</summary>
+    public StoreFaults Faults { get; init; } = StoreFaults.None;
+
     /// <summary>Its complete shards of erasure-coded PGs, whether it leads them or not; sent only together with
     /// <see cref="Database"/>.</summary>
     public IReadOnlyDictionary<PgId, ShardStatistics> Shards { get; init; } =
@@ -530,6 +533,7 @@ public sealed record OsdStatistics(
             writer.WriteInt64(ResharingGroups);
             writer.WriteBoolean(IsUnconverted);
             TierStatistics.EncodeSamples(writer, Tiers);
+            Faults.Encode(writer);
         }
     }
 
@@ -637,7 +641,11 @@ public sealed record OsdStatistics(
             ResharingGroups = reader.Remaining > 0 ? reader.ReadTally() : 0,
             IsUnconverted = reader.Remaining > 0 && reader.ReadBoolean(),
         };
-        return reader.Remaining > 0 ? read with { Tiers = TierStatistics.WithSamples(read.Tiers, ref reader) } : read;
+        return read with
+        {
+            Tiers = reader.Remaining > 0 ? TierStatistics.WithSamples(read.Tiers, ref reader) : read.Tiers,
+            Faults = reader.Remaining > 0 ? StoreFaults.Decode(ref reader) : StoreFaults.None,
+        };
     }
 
     private static PgStatistics[] WithLosses(PgStatistics[] groups, ref WireReader reader)

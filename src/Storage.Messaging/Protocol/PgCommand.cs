@@ -37,4 +37,8 @@ public enum PgCommand : byte
 
     /// <summary>Of the OSD: let the disk's light blink for as many seconds as the argument says.</summary>
     Identify = 19,
+
+    /// <summary>Of the OSD: check what its next start needs if the argument is 1, and with 0 only tell how that stands.
+    /// The answer is empty while the check runs, and then a <see cref="StoreFaults.Verdict"/>.</summary>
+    ScrubStore = 24,
 }

@@ -86,7 +86,7 @@ internal sealed partial class AdminQueries(
             Usage = Usage(map, views),
             ClientIo = ToProto(rates),
             Recovery = Recovery(map, views, rates),
-            Proof = Proofs.Sum(views),
+            Proof = Proofs.Sum(views, leader.Statistics),
             Upgrade = UpgradeProgress.Of(map, leader.Statistics, view),
             Gateways = Gateways.GatewayAdminVerbs.Summarize(leader.Gateways),
             Shares = (uint)ShareRecord.AllOf(Map).Count(),
@@ -243,7 +243,7 @@ internal sealed partial class AdminQueries(
         }
     }
 
-    private static PgInfo ToProto(PgView view)
+    private PgInfo ToProto(PgView view)
     {
         var info = new PgInfo
         {
@@ -251,7 +251,7 @@ internal sealed partial class AdminQueries(
             State = view.State,
             Primary = view.Mapping.Primary.Value,
             ReportedEpoch = view.ReportEpoch.Value,
-            Proof = Proofs.Of(view),
+            Proof = Proofs.Of(view, leader.Statistics),
         };
         info.Up.Add(view.Mapping.Up.Select(osd => osd.Value));
         info.Acting.Add(view.Mapping.Acting.Select(osd => osd.Value));

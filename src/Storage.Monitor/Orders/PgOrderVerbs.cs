@@ -6,7 +6,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Monitor.Orders;
 
 /// <summary>The methods of the admin API that a PG's primary carries out.</summary>
-internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
+internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests, StoreScrubOrders stores)
 {
     public void AddTo(AdminVerbs verbs)
     {
@@ -45,6 +45,7 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
             ScrubKind.Unspecified or ScrubKind.Shallow => PgCommand.Scrub,
             ScrubKind.Deep => PgCommand.DeepScrub,
             ScrubKind.Repair => PgCommand.Repair,
+            ScrubKind.Stores or ScrubKind.StoresUnderWay => PgCommand.ScrubStore,
             _ => throw new RefusedException(
                 RefusalReason.InvalidRequest,
                 $"there is no kind of scrub {(int)request.Kind}"
@@ -94,6 +95,18 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
                     groups.Add(group);
                 }
             }
+        }
+
+        if (command == PgCommand.ScrubStore)
+        {
+            stores.Order(groups, anew: request.Kind == ScrubKind.Stores, pending => reply(Refusal.None, pending));
+            return;
+        }
+
+        // Not for a single PG: a proof orders its scrubs one by one, and has each store checked once.
+        if (command != PgCommand.Scrub && !isOneGroup)
+        {
+            stores.Order(groups, anew: true, _ => { });
         }
 
         var result = new PgScrubReply();

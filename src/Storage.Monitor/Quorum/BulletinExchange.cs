@@ -31,6 +31,9 @@ internal sealed class BulletinExchange(
     /// <summary>What this monitor tells the others of its health.</summary>
     public MonitorAilments Ailments { get; set; }
 
+    /// <summary>What this monitor tells the others of the checks of its files.</summary>
+    public MonitorScrubState Scrubs { get; set; } = new(0, 0, "");
+
     /// <summary>Returns this monitor's bulletin, or another one's if it is recent.</summary>
     public MonitorBulletin? Of(ulong monitor) =>
         monitor == context.Id ? Own(seesFork: false) : Within(s_fresh, monitor);
@@ -180,8 +183,11 @@ internal sealed class BulletinExchange(
             seesFork,
             Ailments,
             disk.SyncMilliseconds,
-            Ailments == MonitorAilments.None ? "" : context.Options.Place
-        );
+            Ailments == MonitorAilments.None && Scrubs.Damage.Length == 0 ? "" : context.Options.Place
+        )
+        {
+            Scrubs = Scrubs,
+        };
 
     // One process of another monitor. Only a start can make a monitor forget, so the first bulletin that a process
     // gets covers all that it may have forgotten.

@@ -24,6 +24,12 @@ public enum MonitorAilments
     BadLinks = 8,
 }
 
+/// <summary>How a monitor's checks of its own files stand; see <see cref="MonitorScrubs"/>.</summary>
+/// <param name="Wanted">The highest number of a check that it knows to be asked for.</param>
+/// <param name="Done">The highest one that it has made.</param>
+/// <param name="Damage">What its last check could not mend; empty if nothing.</param>
+public sealed record MonitorScrubState(long Wanted, long Done, string Damage);
+
 /// <summary>What a monitor tells another one first on each connection, and then twice a second. Body: version u8, and
 /// the fields in their order. A reader ignores what follows.</summary>
 /// <param name="Term">The sender's term.</param>
@@ -46,6 +52,9 @@ public sealed record MonitorBulletin(
     private const byte FormatVersion = 1;
     private const int LongestPlace = 500;
 
+    /// <summary>Its checks of its files; null from release 1.5, which makes none.</summary>
+    public MonitorScrubState? Scrubs { get; init; }
+
     /// <summary>Writes the message.</summary>
     public void Encode(WireWriter writer)
     {
@@ -58,6 +67,12 @@ public sealed record MonitorBulletin(
         writer.WriteByte((byte)Ailments);
         writer.WriteInt32(SyncMilliseconds);
         writer.WriteString(Place);
+        if (Scrubs is not null)
+        {
+            writer.WriteInt64(Scrubs.Wanted);
+            writer.WriteInt64(Scrubs.Done);
+            writer.WriteString(Scrubs.Damage);
+        }
     }
 
     /// <summary>Reads the message.</summary>
@@ -73,7 +88,16 @@ public sealed record MonitorBulletin(
             reader.ReadBoolean(),
             (MonitorAilments)reader.ReadByte(),
             reader.ReadInt32(),
-            string.Concat(reader.ReadString().Where(c => !char.IsControl(c)).Take(LongestPlace))
-        );
+            ReadText(ref reader)
+        )
+        {
+            Scrubs =
+                reader.Remaining > 0 ? new(ReadNumber(ref reader), ReadNumber(ref reader), ReadText(ref reader)) : null,
+        };
     }
+
+    private static long ReadNumber(ref WireReader reader) => Math.Clamp(reader.ReadInt64(), 0, long.MaxValue / 2);
+
+    private static string ReadText(ref WireReader reader) =>
+        string.Concat(reader.ReadString().Where(c => !char.IsControl(c)).Take(LongestPlace));
 }

@@ -1,5 +1,6 @@
 using System.Runtime.ExceptionServices;
 using Storage.Consensus;
+using Storage.Reactor.Files;
 using Storage.Reactor.Metrics;
 
 namespace Storage.Monitor.Quorum;
@@ -56,6 +57,20 @@ internal sealed class MonitorDisk(MonitorContext context, IRaftStorage storage)
     /// <summary>Saves a snapshot. Nobody waits for that, because the log has the same entries.</summary>
     public void SaveSnapshot(RaftSnapshot snapshot) => Enqueue(() => storage.SaveSnapshot(snapshot), _ => { });
 
+    /// <summary>Checks all that the next start needs, mends what it can, and then calls back.</summary>
+    public void Check(Action<FileFindings> done)
+    {
+        var findings = new FileFindings();
+        Enqueue(
+            () =>
+            {
+                storage.Check(findings);
+                context.Options.CheckOtherFiles?.Invoke(findings);
+            },
+            _ => done(findings)
+        );
+    }
+
     /// <summary>Probes the disk if that is due, and repeats a write that has found no room.</summary>
     public void Tick()
     {
@@ -69,7 +84,11 @@ internal sealed class MonitorDisk(MonitorContext context, IRaftStorage storage)
         _probeAt = TimeSpan.MaxValue;
         long free = 0;
         Enqueue(
-            () => free = storage.Probe(),
+            () =>
+            {
+                free = storage.Probe();
+                UseReserve(reserve => reserve.Refill());
+            },
             took =>
             {
                 (_freeBytes, _probeAt) = (free, context.Loop.Now + s_betweenProbes);
@@ -97,8 +116,36 @@ internal sealed class MonitorDisk(MonitorContext context, IRaftStorage storage)
 
     private void Enqueue(Action work, Action<TimeSpan> done)
     {
-        _calls.Enqueue((work, done));
+        _calls.Enqueue((WorkOrMakeRoom, done));
         RunNext();
+
+        void WorkOrMakeRoom()
+        {
+            try
+            {
+                work();
+            }
+            catch (RaftStorageFullException)
+            {
+                UseReserve(reserve => reserve.Release(FileRaftStorage.DefaultSegmentBytes));
+                throw;
+            }
+        }
+    }
+
+    private void UseReserve(Action<ReserveFile> use)
+    {
+        try
+        {
+            if (context.Options.Reserve is { } reserve)
+            {
+                use(reserve);
+            }
+        }
+        catch (IOException error)
+        {
+            throw new RaftStorageFailedException($"cannot change the monitor's reserve: {error.Message}", error);
+        }
     }
 
     private void RunNext()

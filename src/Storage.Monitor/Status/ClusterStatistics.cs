@@ -89,6 +89,9 @@ public sealed class ClusterStatistics
     /// <summary>The OSDs that run but harm their PGs.</summary>
     internal Sickness.SickList Sick { get; } = new();
 
+    /// <summary>The name of a monitor whose files are damaged; null if none is known.</summary>
+    internal string? DamagedMonitor { get; set; }
+
     /// <summary>Forgets everything.</summary>
     public void Clear()
     {

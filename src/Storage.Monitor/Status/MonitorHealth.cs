@@ -21,6 +21,21 @@ internal static class MonitorHealth
             "is full or nearly full",
             "make room in that file system, but delete nothing in the monitor's folder; it goes on by itself"
         );
+        string[] damaged =
+        [
+            .. from monitor in roster.Monitors
+            let bulletin = bulletins.Of(monitor.Id)
+            where bulletin?.Scrubs?.Damage.Length > 0
+            select $"mon.{monitor.Name} ({bulletin.Place}): {bulletin.Scrubs!.Damage}",
+        ];
+        HealthReport.Add(
+            findings,
+            HealthCodes.MonStoreDamaged,
+            $"{HealthReport.Plural(damaged.Length, "mon")} with damaged files, which the next start needs",
+            damaged,
+            "do not restart it. Add a monitor on a sound disk ('storage mon add'), and then remove this one ('storage "
+                + "mon rm')"
+        );
         string[] forked =
         [
             .. from monitor in roster.Monitors

@@ -28,6 +28,16 @@ internal static class OsdDiskHealth
         JudgeDatabases(findings, map, reports, OnHost);
         JudgeDisks(findings, reports, OnHost);
         Sickness.SickDiskHealth.Judge(findings, statistics.Sick, OnHost);
+        OsdStatistics[] damaged = [.. reports.Where(one => one.Faults.Damage.Length > 0)];
+        HealthReport.Add(
+            findings,
+            HealthCodes.OsdStoreDamaged,
+            $"{HealthReport.Plural(damaged.Length, "osd")} with damaged files, which the next start needs "
+                + $"({CauseText.Join(damaged.Select(one => one.Osd.ToString()))})",
+            [.. damaged.Select(one => $"{one.Osd}{OnHost(one.Osd)}: {one.Faults.Damage}")],
+            "do not restart it. Move its data away ('storage osd out N'), and make it anew ('storage osd replace N'), "
+                + "one OSD at a time"
+        );
         OsdStatistics[] failing =
         [
             .. reports.Where(one => one.Database is { IsReadCacheFailing: true } && map.IsUp(one.Osd)),

@@ -7,22 +7,22 @@ namespace Storage.Monitor.Status;
 /// fresh.</summary>
 internal static class Proofs
 {
-    public static Proof Of(PgView view)
+    public static Proof Of(PgView view, ClusterStatistics statistics)
     {
         PgProof told = view.Report?.Proof ?? default;
         return new Proof
         {
-            Unknown = WhatIsUnknown(view),
+            Unknown = WhatIsUnknown(view, statistics),
             SinceUnixMs = told.Since,
             TimeUnixMs = told.Time,
             Epoch = told.Epoch.Value,
         };
     }
 
-    public static ProofSummary Sum(IEnumerable<PgView> views)
+    public static ProofSummary Sum(IEnumerable<PgView> views, ClusterStatistics statistics)
     {
         var sum = new ProofSummary();
-        foreach (Proof proof in views.Select(Of))
+        foreach (Proof proof in views.Select(view => Of(view, statistics)))
         {
             sum.Add(proof);
         }
@@ -35,12 +35,19 @@ internal static class Proofs
 
     private static string Parts(PgView view) => view.Shards.Count > 0 ? "shards" : "copies";
 
-    private static string WhatIsUnknown(PgView view) =>
+    // Equal copies are worth little on an OSD that could not start again.
+    private static string FindDamagedFiles(PgView view, ClusterStatistics statistics) =>
+        Array.FindIndex(view.Mapping.Acting, osd => statistics.Of(osd)?.Faults.Damage.Length > 0) is >= 0 and int at
+            ? view.Mapping.Acting[at] + Proof.HasDamagedFiles
+        : statistics.DamagedMonitor is { } monitor ? $"mon.{monitor}{Proof.HasDamagedFiles}"
+        : "";
+
+    private static string WhatIsUnknown(PgView view, ClusterStatistics statistics) =>
         view.Report is not { } report || view.Is("stale") || !report.Acting.SequenceEqual(view.Mapping.Acting)
             ? "not reported"
             : report.Proof.State switch
             {
-                ProofState.Verified => "",
+                ProofState.Verified => FindDamagedFiles(view, statistics),
                 ProofState.Comparing => Proof.Comparing,
                 // A primary says so of every PG that is not clean, also of one that has all its copies and moves them.
                 ProofState.CopiesMissing when IsOnlyMoving(view) => $"{Parts(view)} are being moved",

@@ -3,6 +3,7 @@ using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Metadata;
 using Storage.ObjectStore.Offline;
 using Storage.Reactor;
+using Storage.Reactor.Files;
 using Storage.Wire;
 
 namespace Storage.ObjectStore.Disk;
@@ -25,6 +26,7 @@ public sealed class DiskObjectStore
         ICompressingStore,
         IMemoryTarget,
         IReadCachingStore,
+        IScrubbedStore,
         IWatchedStore,
         IWriteOnceStore,
         IDisposable
@@ -115,6 +117,7 @@ public sealed class DiskObjectStore
             throw new IOException($"the metadata database {databasePath} is missing");
         }
 
+        MetadataRoom.MakeRoomForMount(databasePath);
         IBlockDevice? journal = await SeparateJournal.OpenAsync(super, options);
         MetadataDatabase database;
         try
@@ -333,6 +336,12 @@ public sealed class DiskObjectStore
 
     /// <inheritdoc/>
     public void Probe(bool thorough) => _parts.Probe(thorough);
+
+    /// <inheritdoc/>
+    public string KnownDamage => _parts.Scrub.KnownDamage;
+
+    /// <inheritdoc/>
+    public Task<FileFindings?> ScrubAsync(Func<int, Task> turn) => _parts.Scrub.RunAsync(turn);
 
     /// <inheritdoc/>
     public bool MayWriteOnce

@@ -28,6 +28,14 @@ public sealed record DiskStoreOptions
     /// it.</summary>
     public Func<IBlockDevice?>? OpenDatabaseProbe { get; init; }
 
+    /// <summary>Bytes that a file beside the database holds back, so that checkpoints and mounts succeed for a while
+    /// after somebody else has filled its file system; 0 for none.</summary>
+    public long DatabaseReserveBytes { get; init; }
+
+    /// <summary>Checks what else a start needs, as a part of <see cref="IScrubbedStore.ScrubAsync"/>. It is called off
+    /// the loop; may be null.</summary>
+    public Action<Reactor.Files.FileFindings>? CheckOtherFiles { get; init; }
+
     /// <summary>How many times a day the read cache may be written in full.</summary>
     internal double ReadCacheWritesPerDay { get; init; } = 1;
 

@@ -24,5 +24,15 @@ internal sealed class StoreHealth(Action<Exception> failed)
         }
     }
 
+    /// <summary>Ends asynchronous work that must not go on in a store that has failed or is closed.</summary>
+    /// <exception cref="OperationCanceledException">It has.</exception>
+    public void ThrowIfStopped()
+    {
+        if (!IsRunning)
+        {
+            throw new OperationCanceledException("the store has stopped");
+        }
+    }
+
     public void Close() => IsClosed = true;
 }

@@ -48,7 +48,7 @@ internal sealed class StoreParts : IDisposable
         Cache = new DataCache(options.InlineCheckpoints);
         Records = new RecordCache(new SlabSupply(options.RecordSlabBytes, options.InlineCheckpoints));
         _dirty = new DirtyState(changed: () => Checkpointer!.Schedule());
-        Room = new MetadataRoom(loop, databasePath, _databaseThread, Health);
+        Room = new MetadataRoom(loop, databasePath, options.DatabaseReserveBytes, _databaseThread, Health);
         Memory = new MemoryBudget(loop, database, Cache, Records, Room, _dirty, Health, options, super.RingLength, () =>
             Objects!
         );
@@ -190,6 +190,8 @@ internal sealed class StoreParts : IDisposable
             options.CheckpointInterval
         );
 
+        var deviceScrub = new DeviceScrub(Device, journalDevice, super, Journal, Checkpointer, Pool, Health);
+        Scrub = new StoreScrub(loop, deviceScrub, database, databasePath, options, Health);
         Defragmenter = new Defragmenter(
             loop,
             new ChunkMover(
@@ -319,6 +321,8 @@ internal sealed class StoreParts : IDisposable
 
     public Checkpointer Checkpointer { get; }
 
+    public StoreScrub Scrub { get; }
+
     public DiskSpeed Speed { get; } = new();
 
     public Defragmenter Defragmenter { get; }
@@ -382,6 +386,7 @@ internal sealed class StoreParts : IDisposable
     public async Task CloseAsync()
     {
         Defragmenter.Stop();
+        Checkpointer.WaitsForRoom = false; // the journal has all that was confirmed
 
         // A disk without room for write-back keeps small writes in the journal, where the next mount finds them.
         for (
@@ -424,6 +429,7 @@ internal sealed class StoreParts : IDisposable
         Journal.Abandon();
         _mounted.End();
         _databaseThread.Stop();
+        Scrub.Stop();
         Fetcher.Threads.Stop();
         CollectionLogs.Abandon(Objects.Collections.Values);
         _snapshot.Dispose();

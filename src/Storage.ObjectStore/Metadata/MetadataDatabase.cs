@@ -19,6 +19,7 @@ internal sealed unsafe class MetadataDatabase : IDisposable
     private readonly nint _cachedReadOptions;
     private readonly nint _writeOptions;
     private readonly nint _flushOptions;
+    private readonly Lock _writing = new();
     private nint _db;
 
     public MetadataDatabase(string path, bool create, long cacheBytes, bool compaction = true)
@@ -177,15 +178,60 @@ internal sealed unsafe class MetadataDatabase : IDisposable
 
     public MetadataIterator Iterate() => new(rocksdb_create_iterator(_db, _readOptions));
 
-    /// <summary>Writes a batch and returns when it is on stable storage. For the checkpoint thread.</summary>
+    /// <summary>Writes a batch and returns when it is on stable storage. Not for the loop.</summary>
+    /// <exception cref="DatabaseFullException">There is no room; the same batch may be written again later.</exception>
     public void WriteAndFlush(MetadataBatch batch)
     {
-        nint error = 0;
-        rocksdb_write(_db, _writeOptions, batch.Handle, ref error);
-        Check(error, "metadata write");
-        rocksdb_flush(_db, _flushOptions, ref error);
-        Check(error, "metadata flush");
-        Tables.Refresh(hasChanged: true);
+        lock (_writing)
+        {
+            nint error = 0;
+            rocksdb_write(_db, _writeOptions, batch.Handle, ref error);
+            Check(error, "metadata write");
+            rocksdb_flush(_db, _flushOptions, ref error);
+            Check(error, "metadata flush");
+            Tables.Refresh(hasChanged: true);
+        }
+    }
+
+    /// <summary>The names of the table files that make up the database now. Any thread.</summary>
+    public List<string> ListTables()
+    {
+        nint list = rocksdb_livefiles(_db);
+        List<string> names =
+        [
+            .. Enumerable
+                .Range(0, rocksdb_livefiles_count(list))
+                .Select(i => Marshal.PtrToStringUTF8(rocksdb_livefiles_name(list, i))!.TrimStart('/')),
+        ];
+        rocksdb_livefiles_destroy(list);
+        return names;
+    }
+
+    /// <summary>Writes a new manifest from memory, and a new <c>CURRENT</c>. Any thread; blocking.</summary>
+    public void RewriteManifest()
+    {
+        lock (_writing)
+        {
+            // RocksDB looks at the limits with the next flush, for which a record is written again as it is.
+            using var batch = new MetadataBatch();
+            batch.Put(MetadataKeys.State, Get(MetadataKeys.State) ?? throw new IOException("the state is missing"));
+            LimitManifest(["1", "0"]);
+            try
+            {
+                WriteAndFlush(batch);
+            }
+            finally
+            {
+                LimitManifest(RocksOptions.UsualManifestLimits);
+            }
+        }
+
+        void LimitManifest(string[] values)
+        {
+            nint error = 0;
+            rocksdb_set_db_options(_db, values.Length, RocksOptions.ManifestLimits, values, ref error);
+            Check(error, "the options of the metadata database");
+        }
     }
 
     public void Dispose()
@@ -291,6 +337,16 @@ internal sealed unsafe class MetadataIterator(nint handle) : IDisposable
 internal sealed unsafe class MetadataBatch : IDisposable
 {
     public nint Handle { get; private set; } = rocksdb_writebatch_create();
+
+    /// <summary>Its size in bytes.</summary>
+    public long Bytes
+    {
+        get
+        {
+            rocksdb_writebatch_data(Handle, out nuint length);
+            return (long)length;
+        }
+    }
 
     public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {

@@ -15,14 +15,17 @@ internal static unsafe partial class RocksLibrary
     /// <summary>Throws if a call has failed, and frees its error.</summary>
     /// <param name="error">What the call gave; 0 if it succeeded.</param>
     /// <param name="what">What was tried; the message begins with it.</param>
-    /// <exception cref="IOException">The call has failed.</exception>
+    /// <exception cref="DatabaseFullException">The call has found no room.</exception>
+    /// <exception cref="IOException">The call has failed otherwise.</exception>
     public static void Check(nint error, string what)
     {
         if (error != 0)
         {
             string message = Marshal.PtrToStringUTF8(error) ?? "unknown";
             rocksdb_free(error);
-            throw new IOException($"{what}: {message}");
+            throw message.Contains("No space left on device", StringComparison.Ordinal)
+                ? new DatabaseFullException($"{what}: its file system is full ({message})")
+                : new IOException($"{what}: {message}");
         }
     }
 
@@ -40,6 +43,15 @@ internal static unsafe partial class RocksLibrary
 
     [LibraryImport(Name, StringMarshalling = StringMarshalling.Utf8)]
     public static partial nint rocksdb_open(nint options, string path, ref nint error);
+
+    [LibraryImport(Name, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial void rocksdb_set_db_options(
+        nint database,
+        int count,
+        string[] names,
+        string[] values,
+        ref nint error
+    );
 
     [LibraryImport(Name)]
     public static partial void rocksdb_close(nint database);
@@ -176,6 +188,9 @@ internal static unsafe partial class RocksLibrary
         byte* to,
         nuint toLength
     );
+
+    [LibraryImport(Name)]
+    public static partial nint rocksdb_writebatch_data(nint batch, out nuint length);
 
     [LibraryImport(Name)]
     public static partial void rocksdb_writebatch_destroy(nint batch);

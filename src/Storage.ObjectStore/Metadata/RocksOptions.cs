@@ -9,9 +9,17 @@ internal static class RocksOptions
     private const int Deletions = 16_384;
     private const int DeletionWindow = 32_768;
 
+    /// <summary>The options that say when the manifest is written anew.</summary>
+    public static string[] ManifestLimits { get; } = ["max_manifest_file_size", "max_manifest_space_amp_pct"];
+
+    /// <summary>Their values.</summary>
+    public static string[] UsualManifestLimits { get; } = ["262144", "500"];
+
     private static readonly string[] s_database =
     [
-        "write_buffer_size=256M", // checkpoints flush; this only bounds a huge one
+        // A checkpoint is one batch, which is flushed whole whatever this says. But after a write has found no room,
+        // RocksDB goes on only when this much is free.
+        "write_buffer_size=8M",
         "atomic_flush=true",
         "compression=kNoCompression",
         "max_open_files=4096",
@@ -19,7 +27,8 @@ internal static class RocksOptions
         $"max_log_file_size={InfoLog.FileBytes}",
         // The manifest grows with each checkpoint too. RocksDB writes it anew at this length, or at six times what the
         // live files need if that is more. The default of 1 GiB is more than a small partition holds.
-        "max_manifest_file_size=256K",
+        $"{ManifestLimits[0]}={UsualManifestLimits[0]}",
+        $"{ManifestLimits[1]}={UsualManifestLimits[1]}",
         "stats_dump_period_sec=0",
         "level0_file_num_compaction_trigger=8", // a file comes with every checkpoint
         // Eight checkpoints bring about 32 MB, and all of level 1 is written again to take them in.

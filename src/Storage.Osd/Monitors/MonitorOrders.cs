@@ -9,6 +9,7 @@ internal sealed class MonitorOrders(
     OsdState state,
     HostedGroups groups,
     ScrubTurns scrubs,
+    StoreScrubs storeScrubs,
     StatisticsReports reports,
     OperationsUnderWay operations,
     TierPolicy tiers
@@ -64,6 +65,12 @@ internal sealed class MonitorOrders(
             state.Options.Blink?.Invoke(TimeSpan.FromSeconds(argument));
             text = state.Options.Blink is null ? $"{state.Id} has no disk that could blink" : state.Options.Device;
             return state.Options.Blink is not null;
+        }
+
+        if (command == PgCommand.ScrubStore)
+        {
+            text = storeScrubs.Request(anew: argument != 0) ? StoreFaults.Verdict(storeScrubs.Damage) : "";
+            return true;
         }
 
         if (command == PgCommand.ListMetrics)

@@ -14,6 +14,7 @@ internal sealed class StatisticsReports(
     DiskSpace space,
     DatabaseRoom database,
     DiskWatch disk,
+    StoreScrubs storeScrubs,
     OperationsUnderWay operations,
     TierPolicy tiers
 )
@@ -98,6 +99,7 @@ internal sealed class StatisticsReports(
             Disks = state.Options.Disks(),
             EmptyDisks = state.Options.EmptyDisks(),
             Devices = disk.TakeReports(),
+            Faults = new StoreFaults { Damage = storeScrubs.Damage },
             Shards = ShardFigures(),
             ResharingGroups = groups.Resharing,
             Tiers = tiers.Statistics(),

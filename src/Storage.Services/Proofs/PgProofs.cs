@@ -51,6 +51,8 @@ internal sealed class PgProofs(MonitorClient admin, HashSet<string> groups)
             group => group.Pgid,
             group => new Renewal(group.Proof.SinceUnixMs)
         );
+        var stores = new StoreProofs(admin, groups);
+        await stores.BeginAsync(cancellation);
         var open = new Dictionary<string, Renewal>(_renewals);
         while (open.Count > 0)
         {
@@ -75,6 +77,7 @@ internal sealed class PgProofs(MonitorClient admin, HashSet<string> groups)
             await Task.Delay(s_pollInterval, cancellation);
         }
 
+        await stores.AwaitAsync(cancellation);
         for (
             int polls = 0;
             polls < PollsOfArrivals && Array.Exists(await ListAsync(cancellation), IsComparing);
@@ -120,7 +123,7 @@ internal sealed class PgProofs(MonitorClient admin, HashSet<string> groups)
 
             if (
                 renewal.WasOrdered
-                && (group.Proof.Unknown.Length == 0 || IsComparing(group))
+                && (group.Proof.Unknown.Length == 0 || IsComparing(group) || StoreProofs.IsDamaged(group))
                 && group.Proof.SinceUnixMs != renewal.Before
             )
             {

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Microsoft.Win32.SafeHandles;
 using Storage.Invariants;
+using Storage.Reactor.Files;
 using Storage.Wire;
 
 namespace Storage.Consensus;
@@ -30,7 +31,9 @@ public sealed class FileRaftStorage : IRaftStorage
     private readonly NodeId _node;
     private readonly int _segmentBytes;
     private readonly RaftFiles _files;
-    private readonly FileStream _lock;
+    private readonly FileStream? _lock; // null in the instance that reads the files again for a check
+    private readonly Func<string, byte[]> _read = File.ReadAllBytes;
+    private readonly List<RaftEntry> _entries = []; // those after the snapshot, to write a damaged log anew
     private readonly WireWriter _payload = new(4096);
     private readonly List<Segment> _segments = []; // ascending; the last one is written to
     private SafeFileHandle? _active;
@@ -84,13 +87,38 @@ public sealed class FileRaftStorage : IRaftStorage
         );
     }
 
+    private FileRaftStorage(FileRaftStorage open) =>
+        (_directory, _node, _files, _read) = (open._directory, open._node, open._files, UncachedFile.ReadAll);
+
     /// <inheritdoc/>
     public RaftStartState? Load()
     {
         Invariant.Holds(!_loaded, "Load is called once");
+        if (Read(out long tornAt, out bool mustVoid) is not { Snapshot: var snapshot } start)
+        {
+            return null;
+        }
+
+        // All is read and sound: from here on the directory may be changed.
+        _snapshot = snapshot;
+        _entries.AddRange(start.Entries);
+        Guard("open the log", () => OpenActive(tornAt));
+        _loaded = true;
+        if (mustVoid)
+        {
+            Guard("void the log", () => AppendRecord(_hardState, new LogPosition(snapshot.Index, snapshot.Term), []));
+        }
+
+        Guard("remove old files", RemoveSuperseded);
+        return start;
+    }
+
+    // Changes no file.
+    private RaftStartState? Read(out long tornAt, out bool mustVoid)
+    {
         RaftSnapshot? snapshot = ReadNewestSnapshot();
         var replay = new LogReplay();
-        long tornAt = ReadSegments(replay);
+        (tornAt, mustVoid) = (ReadSegments(replay), false);
         if (snapshot is null)
         {
             if (_segments.Count > 1 || (_segments.Count == 1 && (_nextSequence > 2 || replay.HardState != default)))
@@ -111,7 +139,6 @@ public sealed class FileRaftStorage : IRaftStorage
         }
 
         IReadOnlyList<RaftEntry> entries;
-        bool mustVoid;
         try
         {
             entries = replay.EntriesAfter(snapshot, out mustVoid);
@@ -138,16 +165,6 @@ public sealed class FileRaftStorage : IRaftStorage
             );
         }
 
-        // All is read and sound: from here on the directory may be changed.
-        _snapshot = snapshot;
-        Guard("open the log", () => OpenActive(tornAt));
-        _loaded = true;
-        if (mustVoid)
-        {
-            Guard("void the log", () => AppendRecord(_hardState, new LogPosition(snapshot.Index, snapshot.Term), []));
-        }
-
-        Guard("remove old files", RemoveSuperseded);
         return new RaftStartState(_hardState, snapshot, entries);
     }
 
@@ -190,6 +207,13 @@ public sealed class FileRaftStorage : IRaftStorage
         {
             Guard("append to the log", () => AppendRecord(ready.HardState, voided, ready.Entries));
             _hardState = ready.HardState;
+            ulong replaced =
+                voided is not null ? 0
+                : ready.Entries is [var first, ..] ? first.Index
+                : ulong.MaxValue;
+            int kept = _entries.FindLastIndex(entry => entry.Index < replaced) + 1;
+            _entries.RemoveRange(kept, _entries.Count - kept);
+            _entries.AddRange(ready.Entries);
         }
 
         if (voided is not null)
@@ -230,10 +254,48 @@ public sealed class FileRaftStorage : IRaftStorage
     }
 
     /// <inheritdoc/>
+    public void Check(FileFindings findings)
+    {
+        CheckUsable();
+        findings.Check("its log", FindDamage, Rewrite);
+        CheckUsable();
+    }
+
+    /// <inheritdoc/>
     public void Dispose()
     {
         _active?.Dispose();
-        _lock.Dispose();
+        _lock?.Dispose();
+    }
+
+    private string? FindDamage()
+    {
+        using var again = new FileRaftStorage(this);
+        try
+        {
+            return again.Read(out _, out _)?.Snapshot.Index != _snapshot!.Index ? "its snapshot is missing"
+                : again._nextSequence != _nextSequence ? $"it ends before record {again._nextSequence}"
+                : null;
+        }
+        catch (RaftStorageCorruptException damage)
+        {
+            return damage.Message;
+        }
+    }
+
+    // The new segment begins with all that the old ones hold. So at every step the files are no worse than before.
+    private void Rewrite()
+    {
+        RaftSnapshot snapshot = _snapshot!;
+        WriteSnapshot(snapshot);
+        Guard("write the log anew", () =>
+        {
+            AppendRecord(_hardState, new LogPosition(snapshot.Index, snapshot.Term), _entries, startsSegment: true);
+            while (_segments.Count > 1)
+            {
+                RemoveFirstSegment();
+            }
+        });
     }
 
     private void CheckUsable()
@@ -278,7 +340,7 @@ public sealed class FileRaftStorage : IRaftStorage
             return null;
         }
 
-        RaftSnapshot snapshot = SnapshotFile.Decode(newest, _node, File.ReadAllBytes(newest));
+        RaftSnapshot snapshot = SnapshotFile.Decode(newest, _node, _read(newest));
         if (SnapshotFile.Name(snapshot) != Path.GetFileName(newest))
         {
             throw new RaftStorageCorruptException(
@@ -328,7 +390,7 @@ public sealed class FileRaftStorage : IRaftStorage
 
     private long ReadSegment(Segment segment, LogReplay replay, bool first, bool last)
     {
-        byte[] file = File.ReadAllBytes(segment.Path);
+        byte[] file = _read(segment.Path);
         LogSegment.Header header = LogSegment.ReadHeader(segment.Path, file);
         if (header.Node != _node || header.Number != segment.Number)
         {
@@ -401,12 +463,17 @@ public sealed class FileRaftStorage : IRaftStorage
         _files.SyncDirectory(_directory);
     }
 
-    private void AppendRecord(HardState hardState, LogPosition? voided, IReadOnlyList<RaftEntry> entries)
+    private void AppendRecord(
+        HardState hardState,
+        LogPosition? voided,
+        IReadOnlyList<RaftEntry> entries,
+        bool startsSegment = false
+    )
     {
         _payload.Clear();
         LogReplay.WriteRecord(_payload, hardState, voided, entries);
         int bytes = LogSegment.RecordBytes(_payload.Length);
-        if (_active is null || bytes > _activeBytes - _activeOffset)
+        if (startsSegment || _active is null || bytes > _activeBytes - _activeOffset)
         {
             StartSegment(bytes);
         }
@@ -464,6 +531,7 @@ public sealed class FileRaftStorage : IRaftStorage
             CreateFile(path, file => _files.Write(file, SnapshotFile.Encode(_node, snapshot), 0))
         );
         _snapshot = snapshot;
+        _entries.RemoveAll(entry => entry.Index <= snapshot.Index);
     }
 
     // The file appears whole and durable, or not at all.
@@ -499,12 +567,17 @@ public sealed class FileRaftStorage : IRaftStorage
             }
         }
 
-        // From the front only, and synced one by one: a crash leaves a log without holes.
         while (_segments.Count > 1 && _segments[0].MaxIndex <= _snapshot.Index)
         {
-            File.Delete(_segments[0].Path);
-            _files.SyncDirectory(_directory);
-            _segments.RemoveAt(0);
+            RemoveFirstSegment();
         }
+    }
+
+    // From the front only, and synced one by one: a crash leaves a log without holes.
+    private void RemoveFirstSegment()
+    {
+        File.Delete(_segments[0].Path);
+        _files.SyncDirectory(_directory);
+        _segments.RemoveAt(0);
     }
 }

@@ -1,3 +1,5 @@
+using Storage.Reactor.Files;
+
 namespace Storage.Consensus;
 
 /// <summary>What a node starts from.</summary>
@@ -41,4 +43,8 @@ public interface IRaftStorage : IDisposable
     /// <summary>Makes a synced write that changes nothing, so that the caller can time the disk.</summary>
     /// <returns>The bytes that are free for further files.</returns>
     long Probe();
+
+    /// <summary>Reads from the disk all that <see cref="Load"/> would, and writes it anew if it is damaged.</summary>
+    /// <param name="findings">Gets what was wrong.</param>
+    void Check(FileFindings findings) { }
 }

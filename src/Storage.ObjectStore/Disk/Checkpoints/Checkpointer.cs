@@ -62,6 +62,8 @@ internal sealed class Checkpointer(
     private const long LongestTrickle = 4 << 20; // bytes of the journal: a mount replays them in no time
     private const int MostIntervals = 30;
 
+    private static readonly TimeSpan s_retry = TimeSpan.FromSeconds(1);
+
     private Stage _stage;
     private int _intervals; // that have passed since the last one
     private long _trickled; // bytes of the journal in those
@@ -76,7 +78,14 @@ internal sealed class Checkpointer(
     public bool IsIdle => _stage == Stage.Idle;
 
     /// <summary>True while the database writes a checkpoint.</summary>
-    public bool WaitsForDatabase => _stage == Stage.Database;
+    public bool WaitsForDatabase => _stage == Stage.Database && !LacksRoom;
+
+    /// <summary>Whether one that finds no room in the database is tried again until there is some. Reads go on
+    /// meanwhile, and so do writes while the journal has room. If not, the store fails.</summary>
+    public bool WaitsForRoom { get; set; }
+
+    /// <summary>True while one waits in that way.</summary>
+    public bool LacksRoom { get; private set; }
 
     /// <summary>Starts one, or another one after that under way, as fast as the disk allows.</summary>
     public void Request()
@@ -121,6 +130,7 @@ internal sealed class Checkpointer(
     /// <summary>The store is mounted: what the journal still has is written back beside the first operations.</summary>
     public void OnMounted()
     {
+        WaitsForRoom = true;
         if (writeBack.HasBlocks)
         {
             Start(paced: true);
@@ -292,19 +302,31 @@ internal sealed class Checkpointer(
         );
     }
 
-    private void HandToDatabase(MetadataChanges changes) =>
+    private void HandToDatabase(MetadataChanges changes)
+    {
+        bool hasFailed = LacksRoom;
         databaseThread.Run(() =>
         {
-            IOException? error = Write(changes);
+            IOException? error = Write(changes, hasFailed);
             loop.Post(static state => ((DatabaseResult)state!).Deliver(), new DatabaseResult(this, error));
         });
+    }
 
-    private IOException? Write(MetadataChanges changes)
+    private void Retry()
+    {
+        if (health.IsRunning)
+        {
+            HandToDatabase(snapshot.Changes);
+        }
+    }
+
+    private IOException? Write(MetadataChanges changes, bool hasFailed)
     {
         try
         {
             using var batch = new MetadataBatch();
             changes.CopyTo(batch);
+            room.MakeRoom(batch.Bytes, hasFailed);
             database.WriteAndFlush(batch);
             room.Measure();
             freed.Sort();
@@ -318,6 +340,13 @@ internal sealed class Checkpointer(
 
     private void OnDatabaseWritten(Exception? error)
     {
+        LacksRoom = error is DatabaseFullException && WaitsForRoom && health.IsRunning;
+        if (LacksRoom)
+        {
+            loop.Schedule(s_retry, static state => ((Checkpointer)state!).Retry(), this);
+            return;
+        }
+
         snapshot.ReleaseChanges();
         if (health.IsClosed)
         {

@@ -4,7 +4,8 @@ namespace Storage.ObjectStore.Disk;
 
 /// <summary>Does what blocks on the metadata database away from the loop, in order. Called on the loop.</summary>
 /// <param name="inline">Do it at once, where the caller is; for tests.</param>
-internal sealed class DatabaseThread(bool inline)
+/// <param name="name">The thread's name.</param>
+internal sealed class DatabaseThread(bool inline, string name = "checkpoint")
 {
     private BlockingCollection<Action>? _work;
     private Thread? _thread;
@@ -21,7 +22,7 @@ internal sealed class DatabaseThread(bool inline)
         if (_thread is null)
         {
             _work = [];
-            _thread = new Thread(Loop) { IsBackground = true, Name = "checkpoint" };
+            _thread = new Thread(Loop) { IsBackground = true, Name = name };
             _thread.Start();
         }
 

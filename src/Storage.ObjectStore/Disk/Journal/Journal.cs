@@ -94,6 +94,12 @@ internal sealed class Journal
     /// <summary>The number of the newest transaction that is durable.</summary>
     public ulong DurableTransaction => _durableTransaction;
 
+    /// <summary>The number of this mount.</summary>
+    public ulong Epoch => _epoch;
+
+    /// <summary>The position from which a mount would read.</summary>
+    public long Tail => _tail;
+
     /// <summary>What this mount and earlier ones have found; every checkpoint writes it down.</summary>
     public JournalDamage Damage { get; private set; }
 
@@ -191,6 +197,10 @@ internal sealed class Journal
 
         return false;
     }
+
+    /// <summary>The confirmed batches that the next checkpoint, or a later one, has yet to make needless.</summary>
+    public List<(long Position, int Bytes, ulong Sequence)> ListConfirmed() =>
+        [.. _live.Where(batch => batch.Durable).Select(batch => (batch.Position, batch.PaddedLength, batch.Sequence))];
 
     /// <summary>A checkpoint is durable that needs nothing before its tail.</summary>
     public void GiveUp(in StoreState state) => _tail = state.TailPosition;

@@ -119,6 +119,16 @@ internal static class JournalFormat
         return true;
     }
 
+    /// <summary>Whether bytes are the undamaged batch with a sequence. It clears their checksum.</summary>
+    public static bool IsWhole(Span<byte> bytes, Guid store, ulong sequence)
+    {
+        uint stored = BinaryPrimitives.ReadUInt32LittleEndian(bytes[CrcOffset..]);
+        bytes.Slice(CrcOffset, 4).Clear();
+        return TryReadHeader(bytes, store, sequence, out _, out int length)
+            && length <= bytes.Length
+            && Crc32C.Compute(bytes[..length]) == stored;
+    }
+
     // Null if the transactions' lengths do not add up.
     private static uint? ChecksumOfSteps(ReadOnlySpan<byte> bytes)
     {

@@ -105,6 +105,19 @@ internal readonly ref struct TableBlock
         return (new KeyRanges(keys), blocks);
     }
 
+    /// <summary>The blocks that an index names; none in a file that only deletes ranges.</summary>
+    public List<BlockHandle> ListHandles()
+    {
+        List<BlockHandle> blocks = [];
+        for (var reader = new WireReader(_entries); reader.Remaining > 0; )
+        {
+            ReadRestartKey(ref reader, isIndex: true);
+            blocks.Add(BlockHandle.Read(ref reader));
+        }
+
+        return blocks;
+    }
+
     /// <summary>In a block of data: finds the newest entry of a key, and appends its value unless it deletes.</summary>
     /// <returns>False if the block has no entry of the key.</returns>
     [System.Runtime.CompilerServices.SkipLocalsInit]

@@ -13,11 +13,12 @@ namespace Storage.ObjectStore.Metadata;
 /// </summary>
 internal sealed unsafe class TableBlockReader
 {
-    private const int FooterBytes = 53;
+    public const int FooterBytes = 53;
+    public const int Trailer = 5;
+
     private const int Version = 5;
     private const ulong Magic = 0x88E241B785F4CFF7;
     private const byte Xxh3 = 4;
-    private const int Trailer = 5;
     private const int UsualBytes = 32 << 10;
 
     [ThreadStatic]
@@ -36,11 +37,7 @@ internal sealed unsafe class TableBlockReader
         Span<byte> footer = stackalloc byte[FooterBytes];
         long at = RandomAccess.GetLength(file) - FooterBytes;
         TableBlock.Expect(at > 0 && RandomAccess.Read(file, footer, at) == FooterBytes && footer[0] == Xxh3);
-        var end = new WireReader(footer[^(sizeof(int) + sizeof(ulong))..]);
-        TableBlock.Expect(end.ReadInt32() == Version && end.ReadUInt64() == Magic);
-        var handles = new WireReader(footer[1..]);
-        Parts = BlockHandle.Read(ref handles);
-        Index = BlockHandle.Read(ref handles);
+        (_, Parts, Index) = ReadFooter(footer);
     }
 
     /// <summary>Blocks that the calling thread has read from any file.</summary>
@@ -52,6 +49,26 @@ internal sealed unsafe class TableBlockReader
     /// <summary>The index of the index's partitions.</summary>
     public BlockHandle Index { get; }
 
+    /// <summary>Takes a footer apart.</summary>
+    /// <exception cref="MalformedDataException">The file is of another kind or version.</exception>
+    public static (byte Checksums, BlockHandle Parts, BlockHandle Index) ReadFooter(ReadOnlySpan<byte> footer)
+    {
+        var end = new WireReader(footer[^(sizeof(int) + sizeof(ulong))..]);
+        TableBlock.Expect(footer[0] is > 0 and <= Xxh3 && end.ReadInt32() == Version && end.ReadUInt64() == Magic);
+        var handles = new WireReader(footer[1..]);
+        return (footer[0], BlockHandle.Read(ref handles), BlockHandle.Read(ref handles));
+    }
+
+    /// <summary>Whether a block fits the checksum in its trailer, which is of the kind that the footer names.</summary>
+    public static bool HasChecksum(ReadOnlySpan<byte> block, byte kind)
+    {
+        fixed (byte* bytes = block)
+        {
+            uint checksum = RocksLibrary.ComputeBuiltinChecksum(kind, bytes, (nuint)(block.Length - sizeof(uint)));
+            return checksum == BinaryPrimitives.ReadUInt32LittleEndian(block[^sizeof(uint)..]);
+        }
+    }
+
     /// <summary>Reads a block, which is valid until the calling thread reads another one.</summary>
     /// <exception cref="MalformedDataException">It is damaged or compressed.</exception>
     public ReadOnlySpan<byte> Read(BlockHandle handle)
@@ -61,12 +78,7 @@ internal sealed unsafe class TableBlockReader
             length > UsualBytes ? new byte[length] : (s_buffer ??= new byte[UsualBytes]).AsSpan(0, length);
         s_blocks++;
         TableBlock.Expect(RandomAccess.Read(_file, block, handle.Offset) == length && block[handle.Length] == 0);
-        fixed (byte* bytes = block)
-        {
-            uint checksum = RocksLibrary.ComputeBuiltinChecksum(Xxh3, bytes, (nuint)handle.Length + 1);
-            TableBlock.Expect(checksum == BinaryPrimitives.ReadUInt32LittleEndian(block[^sizeof(uint)..]));
-        }
-
+        TableBlock.Expect(HasChecksum(block, Xxh3));
         return block[..handle.Length];
     }
 }
