@@ -188,6 +188,10 @@ public static class FormatLevel
     /// <summary>OSDs take the order to check their stores' own files; older ones would refuse it.</summary>
     public const byte StoreScrubs = NamedLosses;
 
+    /// <summary>The records of volumes have a second place in another PG, which older gateways would leave
+    /// stale.</summary>
+    public const byte SecondPlaces = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

@@ -120,7 +120,7 @@ public sealed class GatewayCore : IVolumeProvider
                 )
                 {
                     Warnings = _noSpace,
-                    OpenedAt = Registry.Time.GetUtcNow(),
+                    OpenedAt = Registry.Time.GetTimestamp(),
                 };
                 open.Sessions.Add(session);
                 return session;

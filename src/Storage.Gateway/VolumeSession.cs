@@ -20,7 +20,6 @@ public sealed class VolumeSession : IDisposable
     private Action<VolumeSession>? _leave;
     private ClusterMap? _judgedBy;
     private OtherWriters? _writers;
-    private bool _hasWritten;
     private Access _byRights = Access.All;
     private Access _byAttachments = Access.All;
 
@@ -66,8 +65,11 @@ public sealed class VolumeSession : IDisposable
     /// <summary>Hears of requests that have found no space; may be null.</summary>
     internal NoSpaceWarnings? Warnings { get; init; }
 
-    /// <summary>When the client was let in.</summary>
-    internal DateTimeOffset OpenedAt { get; init; }
+    /// <summary>The timestamp at which the client was let in.</summary>
+    internal long OpenedAt { get; init; }
+
+    /// <summary>The client has sent a write, a discard or zeroes.</summary>
+    internal bool HasWritten { get; private set; }
 
     /// <summary>What the volume's header said when it was last read.</summary>
     public VolumeInfo Info => Volume.Info;
@@ -378,9 +380,10 @@ public sealed class VolumeSession : IDisposable
             return false;
         }
 
-        if (!_hasWritten)
+        if (!HasWritten)
         {
-            _hasWritten = true;
+            HasWritten = true;
+            _open?.LateWrites.OnFirstWrite(this);
             _writers = IsVhostGuest || HasEnded || _open is null ? null : OtherWriters.Join(_open.Volume);
         }
 

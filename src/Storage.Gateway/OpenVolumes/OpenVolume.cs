@@ -37,13 +37,15 @@ internal sealed class OpenVolume
         Id = OpenVolumeId.Of(volume.Info);
         Load = new VolumeLoad(registry.Time);
         Absent = new AbsentClients(this);
+        LateWrites = new LateWrites(this, registry);
         volume.HeaderRead = OnHeaderRead;
         if (volume.Lock is { } exclusive)
         {
-            LockWaiters.AfterStall(exclusive, FailIfGuestHasMoved);
+            LockWaiters.AfterStall(exclusive, LateWrites.OnLockTakenAfterStall);
         }
 
-        Entry = new HeaderEntry(registry, registry.Prepare(volume, first, Load), earlierClosed);
+        Registration = registry.Prepare(volume, first, Load);
+        Entry = new HeaderEntry(registry, Registration, earlierClosed);
         Ready = BuildAsync();
     }
 
@@ -77,7 +79,10 @@ internal sealed class OpenVolume
     public HeaderEntry Entry { get; }
 
     /// <summary>What the header says of the gateway, or will say.</summary>
-    public VolumeRegistration Registration => Entry.Registration;
+    public VolumeRegistration Registration { get; }
+
+    /// <summary>Drops the writes that clients may have repeated at another gateway.</summary>
+    public LateWrites LateWrites { get; }
 
     public List<VolumeSession> Sessions { get; } = [];
 
@@ -175,32 +180,13 @@ internal sealed class OpenVolume
         await _layers.BuildAsync(Load);
     }
 
-    // A gateway that was cut off does not see its connections break. A guest that is still here connects again, and
-    // repeats its writes. The hosts of targets and the clients of shares are protected by their lease.
-    private void FailIfGuestHasMoved(DateTimeOffset stallBegan, DateTimeOffset stallEnded)
-    {
-        VolumeOpener? successor = Volume.Info.Openers.All.FirstOrDefault(other =>
-            other.Gateway != _registry.Name
-            && other.Writes
-            && other.SinceUnixMilliseconds > stallBegan.ToUnixTimeMilliseconds()
-            && other.SinceUnixMilliseconds <= stallEnded.ToUnixTimeMilliseconds()
-            && Sessions.Exists(own =>
-                own.OpenedAt.ToUnixTimeMilliseconds() <= other.SinceUnixMilliseconds
-                && other.Clients.Any(client => own.Client.Host == new VolumeClient(client, []).Host)
-            )
-        );
-        if (successor is not null && Export is null && !Volume.Info.IsShare)
-        {
-            _registry.Warn(
-                $"the guest of volume {Volume.Info.Name} has moved to {successor.Gateway}: its old writes are dropped"
-            );
-            Fail();
-            LockWaiters.Drop(Volume.Lock!);
-        }
-    }
-
     private void OnHeaderRead()
     {
+        if (Registration.TryTakePassedOverMark())
+        {
+            LateWrites.OnPassedOver();
+        }
+
         bool wasResized = _knownSize != Volume.Size;
         _knownSize = Volume.Size;
         Sessions.ToList().ForEach(session => session.OnHeaderRead(wasResized));

@@ -20,6 +20,7 @@ public sealed class ShareVolume : ILeaseUser, IAsyncDisposable
         (_core, Session) = (core, session);
         _lease = new LockLease(Volume, core.Registry, this) { IsKept = true };
         _lease.HolderChanged += () => Changed?.Invoke();
+        session.Open.Registration.OtherPassedOver += () => RelayFellSilent?.Invoke();
         session.FollowsResize = true;
         session.Failed += () =>
         {
@@ -30,6 +31,9 @@ public sealed class ShareVolume : ILeaseUser, IAsyncDisposable
 
     /// <summary><see cref="IsOwned"/>, <see cref="Holder"/> or <see cref="IsLost"/> may have changed.</summary>
     public event Action? Changed;
+
+    /// <summary>This gateway owns the share, and another one that has clients for it has fallen silent.</summary>
+    public event Action? RelayFellSilent;
 
     /// <summary>The gateway's own session, which counts requests and tells of a move.</summary>
     public VolumeSession Session { get; }

@@ -39,6 +39,8 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
 
     public bool MayBeDisplaced => Stream is not null && _grant is null;
 
+    public bool IsRelayed => _grant is { Hops: > 0 };
+
     private bool IsRouted => _calls is not null || _relay is { IsConnected: true };
 
     public void OnConnected(IByteStream stream)

@@ -12,6 +12,9 @@ namespace Storage.Shares;
 /// hands.</summary>
 public interface IShareClient
 {
+    /// <summary>Another gateway has passed it on.</summary>
+    bool IsRelayed { get; }
+
     /// <summary>This gateway owns the share, and takes calls.</summary>
     void Serve(ShareTenure tenure);
 
@@ -200,6 +203,9 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
         bool isMoving = false;
         _name = volume.Session.Info.Name.ToString();
         volume.Changed += Wake;
+
+        // A paused relay does not know that it was, and would pass on calls that were long since repeated elsewhere.
+        volume.RelayFellSilent += () => _clients.FindAll(client => client.IsRelayed).ForEach(client => client.Close());
         volume.Session.ReconnectAsked += () => isMoving = true;
         while (!volume.IsOwned)
         {

@@ -43,6 +43,8 @@ internal sealed class ShareLink : IShareClient
         _far.Post(_ => _host = gateway.Attach(this), null);
     }
 
+    public bool IsRelayed => _hops > 0;
+
     public bool IsOpen => !_closed.Task.IsCompleted && _far.IsAlive;
 
     /// <summary>Sends a call.</summary>

@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Reactor;
 
@@ -69,6 +70,11 @@ public sealed class PeerGateways
         return peer.Silence;
     }
 
+    /// <summary>How many signs of life a gateway has shown since it is watched, and for how long it has shown none.
+    /// Null if they cannot be read.</summary>
+    internal (long Count, TimeSpan Silence)? BeatsOf(long pool, VolumeOpener opener) =>
+        Watch(pool, opener) is { IsUnreadable: false } peer ? (peer.Beats, peer.Silence) : null;
+
     /// <summary>Whether one life of a gateway has certainly ended, as <see cref="GatewayWatch.HasEndedAsync"/> judges.
     /// One volume at a time finds that out for all, and the others get the last answer.</summary>
     internal async ValueTask<bool> HasEndedAsync(VolumeInfo volume, VolumeOpener opener)
@@ -135,24 +141,28 @@ public sealed class PeerGateways
     // that the peer writes to: an OSD that holds up the peer holds up the look, and a late answer counts for little.
     private async ValueTask LookAsync(Peer peer)
     {
-        ObjectOperation operation = new ObjectOperation().Add(
-            OperationCode.GetOmap,
-            key: GatewayLife.KeyOf(peer.Instance)
-        );
-        if (peer.Silence > TimeSpan.Zero && peer.Silence < Times.PathSilence)
+        // A tenant may only list the signs of life of other gateways.
+        bool isTenant = _own.Store.Tenant.IsConfined(peer.Pool, Access.Write);
+        byte[] key = GatewayLife.KeyOf(peer.Instance);
+        string name = GatewayLife.ObjectOf(peer.Gateway);
+        ObjectOperation operation = isTenant
+            ? new ObjectOperation().Add(OperationCode.ListOmap, length: 1, key: key, value: key)
+            : new ObjectOperation().Add(OperationCode.GetOmap, key: key);
+        if (!isTenant && peer.Silence > TimeSpan.Zero && peer.Silence < Times.PathSilence)
         {
             operation.AddAttribute(OperationCode.SetAttribute, ProbeAttribute, [1]);
         }
 
         using OperationResult result = await _own.Client.ExecuteAsync(
             peer.Pool,
-            GatewayLife.ObjectOf(peer.Gateway),
+            name,
             operation,
             new OperationContext(EvenIfFull: true) { IsRepeatable = true }
         );
         TimeSpan passed = _own.Time.GetElapsedTime(peer.AnsweredAt);
         peer.AnsweredAt = _own.Time.GetTimestamp();
-        if (result.Result is not (ResultCode.Ok or ResultCode.NotFound))
+        peer.IsUnreadable = result.Result is not (ResultCode.Ok or ResultCode.NotFound);
+        if (peer.IsUnreadable || (isTenant && WriteOutage.Affects(_own.Client, peer.Pool, name)))
         {
             peer.Silence = TimeSpan.Zero; // nothing is known of it
             return;
@@ -161,6 +171,7 @@ public sealed class PeerGateways
         ReadOnlySpan<byte> life = result.IsOk ? result.InlineOf(0) : [];
         if (peer.Life is null || !life.SequenceEqual(peer.Life))
         {
+            peer.Beats += peer.Life is null ? 0 : 1;
             (peer.Life, peer.Silence, peer.HasEnded) = (life.ToArray(), TimeSpan.Zero, false);
         }
         else
@@ -201,6 +212,11 @@ public sealed class PeerGateways
         public byte[]? Life { get; set; }
 
         public TimeSpan Silence { get; set; }
+
+        /// <summary>How often <see cref="Life"/> was seen to change.</summary>
+        public long Beats { get; set; }
+
+        public bool IsUnreadable { get; set; }
 
         public GatewayWatch? Lives { get; set; }
 

@@ -12,6 +12,7 @@ public sealed class VolumeRegistration
 
     private readonly VolumeGateway _gateway;
     private readonly VolumeLockSteps _steps;
+    private readonly SilentOpeners _others;
     private readonly List<VolumeClient> _clients = [];
     private readonly long _since;
     private Task _work = Task.CompletedTask;
@@ -29,7 +30,12 @@ public sealed class VolumeRegistration
         _since = gateway.Time.GetUtcNow().ToUnixTimeMilliseconds();
         _steps = new VolumeLockSteps(gateway.Client, volume.Info);
         Volume = volume;
+        _others = new SilentOpeners(gateway, volume) { Marked = () => OtherPassedOver?.Invoke() };
+        volume.Lock?.Others = _others;
     }
+
+    /// <summary>Another gateway with clients of the volume has fallen silent, and this one goes on writing.</summary>
+    public event Action? OtherPassedOver;
 
     /// <summary>The volume.</summary>
     public Volume Volume { get; }
@@ -103,6 +109,7 @@ public sealed class VolumeRegistration
         }
 
         _clients.Add(client);
+        _others.OnClientAdded();
         Change();
     }
 
@@ -125,6 +132,9 @@ public sealed class VolumeRegistration
             Change();
         }
     }
+
+    /// <inheritdoc cref="SilentOpeners.TryTakeOwnMark"/>
+    public bool TryTakePassedOverMark() => _others.TryTakeOwnMark();
 
     /// <summary>Nobody uses it any more.</summary>
     /// <returns>When the header no longer names the gateway, or the volume is gone.</returns>
@@ -197,6 +207,7 @@ public sealed class VolumeRegistration
         if (before.All.Count > 0)
         {
             Volume.Failures.Watch(ForgetTheDeadAsync(before));
+            _gateway.Peers.TellOfChange(Volume.Info); // so that they watch this gateway from now on
         }
     }
 
@@ -204,7 +215,8 @@ public sealed class VolumeRegistration
     internal void OnBeaten()
     {
         Volume.FollowBarrier(); // also while its guest is idle
-        Volume.Lock?.Stalls.OnBeaten();
+        Volume.Lock?.Stalls.OnBeaten(Volume.Info.Openers);
+        _others.OnBeaten();
         if (!_writes && Volume.Lock is { Tenure: > 0 })
         {
             _writes = true;

@@ -340,6 +340,7 @@ public sealed partial class Volume : IVolume
             Know(snapshots);
         }
 
+        Lock?.Others?.Know(info.Openers, info.PackedPassedOver);
         HeaderRead?.Invoke();
     }
 

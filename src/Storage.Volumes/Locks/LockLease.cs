@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Volumes;
@@ -147,6 +148,8 @@ public sealed class LockLease : IDisposable
     /// <returns>True if it may be given up now. Otherwise the lock asks again.</returns>
     internal bool TryYield()
     {
+        Invariant.Holds(_lock.State == VolumeLockState.Held);
+        Invariant.Holds(!IsKept); // a share's server is never asked to yield
         if (!_user.IsBusy || _lock.HeldFor >= s_turn)
         {
             (_yieldedTenure, _yielded) = (_lock.Tenure, _gateway.Time.GetTimestamp());

@@ -70,6 +70,7 @@ internal sealed class LockPins(VolumeLock exclusive)
         }
         finally
         {
+            Invariant.Holds(_requests <= _count); // each whole request has a pin
             _requests--;
             Unpin();
         }

@@ -10,6 +10,10 @@ namespace Storage.Volumes;
 /// </summary>
 public static class LockWaiters
 {
+    /// <summary>For how long a write may still arrive from a connection that its client has given up. Linux pauses for
+    /// up to two minutes before TCP repeats a packet.</summary>
+    public static readonly TimeSpan LongestDelay = TimeSpan.FromMinutes(3);
+
     /// <summary>Ends the writes that wait for a lock which is not held.</summary>
     public static void Drop(VolumeLock exclusive)
     {
@@ -20,7 +24,8 @@ public static class LockWaiters
     }
 
     /// <summary>Names what is called when the lock was taken after the gateway was frozen or cut off for seconds.
-    /// It gets the start and the end of that time. The header is fresh then, and no write has begun.</summary>
-    public static void AfterStall(VolumeLock exclusive, Action<DateTimeOffset, DateTimeOffset> check) =>
+    /// It gets the timestamp at which that ended, and who was known to have the volume open before. The header is
+    /// fresh then, and no write has begun.</summary>
+    public static void AfterStall(VolumeLock exclusive, Action<long, VolumeOpeners> check) =>
         exclusive.TakenAfterStall = check;
 }

@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Volumes;
@@ -32,7 +33,7 @@ public sealed class OtherWriters
     }
 
     /// <summary>A session that has joined has ended.</summary>
-    public void Leave() => _sessions--;
+    public void Leave() => Invariant.Holds(--_sessions >= 0);
 
     /// <summary>Sends a part of a write after the entry.</summary>
     internal void EnterBefore(ObjectPart part, IObjectClient client) =>

@@ -6,38 +6,35 @@ namespace Storage.Volumes;
 /// volume's lock, or unread in its connection.</summary>
 internal sealed class StallWatch(TimeProvider time, VolumeLockTimes times)
 {
-    // Linux pauses for up to two minutes before TCP repeats a packet.
-    private static readonly TimeSpan s_remembered = TimeSpan.FromMinutes(3);
+    private long _beatenAt = time.GetTimestamp();
+    private VolumeOpeners _known = VolumeOpeners.None;
+    private (long End, VolumeOpeners Before)? _stall;
 
-    private long? _beatenAt;
-    private (long From, long To)? _stall;
-
-    private (long From, long To)? Recent =>
-        _stall is { } stall && time.GetElapsedTime(stall.To) < s_remembered ? stall : null;
+    private (long End, VolumeOpeners Before)? Recent =>
+        _stall is { } stall && time.GetElapsedTime(stall.End) < LockWaiters.LongestDelay ? stall : null;
 
     /// <summary>The gateway has shown a sign of life.</summary>
-    public void OnBeaten()
+    /// <param name="known">Who has the volume open, as far as the gateway knows.</param>
+    public void OnBeaten(VolumeOpeners known)
     {
-        if (_beatenAt is { } last && time.GetElapsedTime(last) >= times.PathSilence)
+        if (time.GetElapsedTime(_beatenAt) >= times.PathSilence)
         {
-            Note(last);
+            Note();
         }
 
-        _beatenAt = time.GetTimestamp();
+        (_beatenAt, _known) = (time.GetTimestamp(), known);
     }
 
-    /// <summary>The gateway has stalled from a timestamp until now.</summary>
-    public void Note(long from) => _stall = (Math.Min(from, Recent?.From ?? from), time.GetTimestamp());
+    /// <summary>The gateway has stalled until now.</summary>
+    public void Note() => _stall = (time.GetTimestamp(), Recent?.Before ?? _known);
 
-    /// <summary>The lock was taken: returns the recent stall by the wall clock, if any, and forgets it.</summary>
-    public (DateTimeOffset From, DateTimeOffset To)? Take()
+    /// <summary>The lock was taken: returns the timestamp at which a recent stall ended and the openers that were known
+    /// before it, and forgets that stall.</summary>
+    public (long End, VolumeOpeners Before)? Take()
     {
-        OnBeaten(); // after a stall, the lock may be faster than the next sign of life
-        (long From, long To)? recent = Recent;
+        OnBeaten(_known); // after a stall, the lock may be faster than the next sign of life
+        (long End, VolumeOpeners Before)? recent = Recent;
         _stall = null;
-        DateTimeOffset now = time.GetUtcNow();
-        return recent is { } stall
-            ? (now - time.GetElapsedTime(stall.From), now - time.GetElapsedTime(stall.To))
-            : null;
+        return recent;
     }
 }

@@ -125,10 +125,13 @@ public sealed class VolumeLock
     internal Func<ValueTask>? Taken { get; set; }
 
     /// <summary>See <see cref="LockWaiters.AfterStall"/>.</summary>
-    internal Action<DateTimeOffset, DateTimeOffset>? TakenAfterStall { get; set; }
+    internal Action<long, VolumeOpeners>? TakenAfterStall { get; set; }
 
     /// <summary>When its gateway was frozen or cut off.</summary>
     internal StallWatch Stalls { get; }
+
+    /// <summary>The other gateways that have the volume open; null if no gateway owns this lock.</summary>
+    internal SilentOpeners? Others { get; set; }
 
     /// <summary>As <see cref="VolumeStore.CallGateway"/>.</summary>
     internal GatewayCall? CallGateway { get; init; }
@@ -238,18 +241,25 @@ public sealed class VolumeLock
                 await (isTaken ? LookAtVolumeAsync() : ValueTask.CompletedTask);
                 Lease?.OnStepEnded(began);
                 hasStalled |= _time.GetElapsedTime(began) >= LockLease.TermOf(_times);
+                if (State == VolumeLockState.Lost)
+                {
+                    return false; // an answer to a write of an earlier tenure has said so meanwhile
+                }
+
                 if (isTaken)
                 {
                     if (hasStalled)
                     {
-                        Stalls.Note(_waitingSince);
+                        Stalls.Note();
                     }
 
                     if (Stalls.Take() is { } stall)
                     {
-                        TakenAfterStall?.Invoke(stall.From, stall.To);
+                        TakenAfterStall?.Invoke(stall.End, stall.Before);
                     }
 
+                    Invariant.Holds(State == VolumeLockState.Waiting);
+                    Invariant.Holds(_record?.Owner == Owner);
                     _mustYield = false;
                     (_confirmed, _taken) = (began, _time.GetTimestamp());
                     State = VolumeLockState.Held;
@@ -271,7 +281,7 @@ public sealed class VolumeLock
             }
         }
 
-        State = VolumeLockState.Free;
+        State = State == VolumeLockState.Lost ? State : VolumeLockState.Free;
         return false;
     }
 
@@ -283,6 +293,13 @@ public sealed class VolumeLock
         {
             _record = held;
             return true;
+        }
+
+        // The clients of a share send nothing to its next owner before that has the lock.
+        if (Others is { } others && Lease?.IsKept != true && !await others.AreSettledAsync(head))
+        {
+            await PauseAsync(_times.Beat / 4);
+            return false;
         }
 
         if (held is null && _mustYield && _time.GetElapsedTime(_letGo) < Courtesy)
@@ -427,6 +444,7 @@ public sealed class VolumeLock
                 }
 
                 _record = head.Lock;
+                Others?.Know(head.Openers, head.PackedPassedOver);
                 if (renewed && State == VolumeLockState.Held)
                 {
                     _confirmed = began;
@@ -453,8 +471,10 @@ public sealed class VolumeLock
 
     private ValueTask<bool> RenewAsync()
     {
+        Invariant.Holds(_record?.Owner == Owner); // only its own record is ever renewed
+
         // Of all times that it was held: else it would look like an old one.
-        VolumeLockRecord next = _record! with { Renewals = ++_renewals };
+        VolumeLockRecord next = _record with { Renewals = ++_renewals };
         return _steps.TryReplaceAsync(_record, next, default);
     }
 
@@ -475,6 +495,7 @@ public sealed class VolumeLock
         if (State == VolumeLockState.Releasing)
         {
             long began = _time.GetTimestamp();
+            Invariant.Holds(_record?.Owner == Owner); // only its own record is ever removed
             await _steps.TryReplaceAsync(_record, null, default);
             Lease?.OnStepEnded(began);
             _letGo = _time.GetTimestamp();
@@ -485,6 +506,7 @@ public sealed class VolumeLock
 
     private void Lose(ResultCode result, Exception? failure)
     {
+        Invariant.Holds(result != ResultCode.Ok);
         if (State != VolumeLockState.Lost)
         {
             State = VolumeLockState.Lost;

@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Volumes;
@@ -45,6 +46,8 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
         CancellationToken cancellation
     )
     {
+        Invariant.Holds(before is not null || after is not null);
+        Invariant.Holds(after?.Owner != 0); // writes that name 0 cannot be fenced
         ObjectOperation operation = Guarded(before);
         if (after is null)
         {
@@ -83,6 +86,8 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
         CancellationToken cancellation
     )
     {
+        Invariant.Holds(head.KeyLock is null);
+        Invariant.Holds(stay.All.All(opener => opener.Snapshot != 0)); // nobody keeps the volume itself open
         ObjectOperation operation = Guarded(head.Lock)
             .AddAttribute(OperationCode.CompareAttribute, KeySlotLock.Attribute)
             .AddAttribute(OperationCode.CompareAttribute, MirrorMark.Attribute, head.Mirror.Encode())

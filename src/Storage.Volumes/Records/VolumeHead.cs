@@ -26,6 +26,9 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
     /// <summary>The session whose <see cref="UnflushedMark"/> stands; 0 for none.</summary>
     public ulong UnflushedBy { get; private init; }
 
+    /// <summary>The attribute of <see cref="SilentOpeners"/>; null if it has none.</summary>
+    public byte[]? PackedPassedOver { get; private init; }
+
     public MirrorMark Mirror { get; private init; }
 
     /// <summary>Who may open the volume.</summary>
@@ -60,6 +63,7 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
         {
             CommandStamp = HeaderNumber.Decode(attributes.GetValueOrDefault(StampAttribute)),
             UnflushedBy = HeaderNumber.Decode(attributes.GetValueOrDefault(UnflushedMark.Attribute)),
+            PackedPassedOver = attributes.GetValueOrDefault(SilentOpeners.Attribute),
             Mirror = MirrorMark.Decode(attributes),
             Attachments = VolumeAttachments.Decode(volume, attributes.GetValueOrDefault(VolumeAttachments.Attribute)),
             Targets = TargetMarks.Decode(volume, attributes.GetValueOrDefault(TargetMarks.Attribute)),

@@ -108,6 +108,9 @@ public sealed record VolumeInfo(
     /// <summary>The attribute of <see cref="GuestMarks"/>; null if it has none.</summary>
     internal byte[]? PackedGuestMarks { get; init; }
 
+    /// <summary>The attribute of <see cref="SilentOpeners"/>; null if it has none.</summary>
+    internal byte[]? PackedPassedOver { get; init; }
+
     /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
     internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;
 

@@ -59,6 +59,7 @@ public sealed class VolumeHeaders(VolumeStore store)
             PackedReservations = attributes.GetValueOrDefault(ReservationRecord.Attribute),
             PathOwner = HeaderNumber.Decode(attributes.GetValueOrDefault(AnnouncedPath.Attribute)),
             PackedBusyHosts = attributes.GetValueOrDefault(BusyHosts.Attribute),
+            PackedPassedOver = attributes.GetValueOrDefault(SilentOpeners.Attribute),
             PackedGuestMarks = attributes.GetValueOrDefault(GuestMarks.Attribute),
             FormerParent = VolumeParent.Decode(name, attributes.GetValueOrDefault(VolumeParent.FormerAttribute)),
             GrowingTo = (long)HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.GrowthAttribute)),

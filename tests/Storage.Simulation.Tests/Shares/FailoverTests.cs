@@ -65,6 +65,24 @@ public sealed class FailoverTests
         });
 
     [Fact]
+    public void AnOwnerEndsRelayedConnectionsWhenAnotherGatewayOfTheShareFallsSilent() =>
+        _world.Run(async () =>
+        {
+            _world.Gateway.IsRelayed = true;
+            Task connection = _world.Gateway.ConnectAsync();
+            await connection;
+            var relay = new TestGateway(_world, 2);
+            _ = relay.ConnectAsync();
+            await _world.WaitAsync(TimeSpan.FromSeconds(20));
+            Assert.Same(connection, _world.Gateway.ConnectAsync());
+
+            relay.IsCutOff = true;
+            await _world.WaitAsync(TimeSpan.FromSeconds(8));
+
+            Assert.NotSame(connection, _world.Gateway.ConnectAsync());
+        });
+
+    [Fact]
     public void AnOwnerThatIsCutOffAnswersNothingFromMemoryAndEndsItsConnectionsWhenItIsBack() =>
         _world.Run(async () =>
         {

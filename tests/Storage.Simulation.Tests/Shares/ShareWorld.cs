@@ -201,6 +201,8 @@ internal sealed class TestGateway : IShareClient
     /// <summary>The holder to which it was last told to relay.</summary>
     public string? RelayedTo { get; private set; }
 
+    public bool IsRelayed { get; set; }
+
     public bool IsOpen => _host is not null;
 
     /// <summary>The operations that it has sent to OSDs.</summary>

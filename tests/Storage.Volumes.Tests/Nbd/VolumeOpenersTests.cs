@@ -445,6 +445,7 @@ public sealed class VolumeOpenersTests
             Kill(killed);
             await OpenAsync(NewGateway("nbd.0")); // and does not write
             Volume disk = await OpenAsync(NewGateway("nbd.1"));
+            await Task.Delay(TimeSpan.FromSeconds(1.5), _cluster.Loop.TimeProvider); // until it has shown life
             TimeSpan began = _cluster.Loop.Now;
             Assert.Equal(ResultCode.Ok, await WriteAsync(disk, 0, 2));
             Assert.InRange(_cluster.Loop.Now - began, TimeSpan.Zero, TimeSpan.FromSeconds(1));

@@ -110,6 +110,7 @@ internal static class HeaderRules
         return IsAmong(name, "maintenance command_stamp unflushed growing_to share"u8)
                 ? value.IsEmpty || (value.Length == sizeof(ulong) && value.ContainsAnyExcept((byte)0))
             : IsAmong(name, "name former_name made_by"u8) ? IsText(value)
+            : name.SequenceEqual("passed_over"u8) ? value.Length <= MostOpeners * sizeof(ulong)
             : IsAmong(name, "volume encryption made_of import attachments lock_wanted reservations guest_marks"u8);
     }
 

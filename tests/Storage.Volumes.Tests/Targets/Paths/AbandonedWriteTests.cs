@@ -8,6 +8,67 @@ namespace Storage.Targets.Tests.Paths;
 /// <summary>An NBD guest's write is held up at a gateway that is cut off or frozen.</summary>
 public sealed class AbandonedWriteTests
 {
+    // The write lies in the socket, so the gateway sees it only when it wakes.
+    [Theory]
+    [InlineData(0.7, false, true)]
+    [InlineData(3, false, true)]
+    [InlineData(3, true, true)]
+    [InlineData(8, true, true)]
+    [InlineData(30, false, true)]
+    [InlineData(30, false, false)]
+    [InlineData(30, true, true)]
+    public void A_write_in_the_socket_of_a_frozen_gateway_never_lands_on_a_newer_one(
+        double seconds,
+        bool hasLock,
+        bool clocksStand
+    )
+    {
+        var world = new TargetWorld();
+        world.Run(async () =>
+        {
+            VolumeName disk = world.NameOf("disk");
+            await TestDisks.CreateAsync(world, "plain");
+            VolumeSession first = await world.A.OpenPlainAsync(disk);
+            await (hasLock ? first.FillAsync(0, 9) : Task.CompletedTask);
+            (clocksStand ? (Action<TestGateway>)world.Pause : world.Freeze)(world.A);
+            Task elsewhere = GoOnElsewhereAsync();
+
+            await world.WaitAsync(seconds);
+            world.Thaw(world.A);
+            await first.FillAsync(0, 1);
+            await elsewhere;
+
+            Assert.Equal(2, await (await world.B.OpenPlainAsync(disk)).ValueAtAsync(0));
+
+            async Task GoOnElsewhereAsync()
+            {
+                using VolumeSession second = await world.B.OpenPlainAsync(disk);
+                Assert.Equal(ResultCode.Ok, await second.FillAsync(0, 1));
+                Assert.Equal(ResultCode.Ok, await second.FillAsync(0, 2));
+            }
+        });
+    }
+
+    [Fact]
+    public void A_reader_outlasts_the_pause_of_its_gateway_and_may_write_when_no_old_write_can_come_any_more()
+    {
+        var world = new TargetWorld();
+        world.Run(async () =>
+        {
+            VolumeName disk = world.NameOf("disk");
+            await TestDisks.CreateAsync(world, "plain");
+            VolumeSession reader = await world.A.OpenPlainAsync(disk);
+            world.Pause(world.A);
+            await (await world.B.OpenPlainAsync(disk)).FillAsync(0, 2);
+            world.Thaw(world.A);
+
+            await world.WaitAsync(185);
+
+            Assert.Equal(2, await reader.ValueAtAsync(0));
+            Assert.Equal(ResultCode.Ok, await reader.FillAsync(0, 3));
+        });
+    }
+
     [Fact]
     public void A_late_write_is_dropped_by_a_gateway_that_came_back_in_time_to_hand_its_lock_over()
     {

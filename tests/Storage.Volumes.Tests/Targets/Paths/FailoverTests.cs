@@ -109,6 +109,22 @@ public sealed class FailoverTests
             }
         );
 
+    [Fact]
+    public void A_write_in_the_socket_of_a_paused_standby_gateway_does_not_overwrite_what_came_later() =>
+        Run(
+            async (a, b) =>
+            {
+                _world.Pause(_world.B);
+                await _world.WaitAsync(5);
+                await a.FillAsync(0, 7);
+                await a.FillAsync(0, 8);
+                _world.Thaw(_world.B);
+
+                Assert.Equal(TargetStatus.PathError, await b.FillAsync(0, 7));
+                Assert.Equal(8, await a.ValueAtAsync(0));
+            }
+        );
+
     // Nobody fences a gateway that does not hold the lock, so it has to drop such a write by itself.
     [Theory]
     [InlineData(true)]

@@ -52,10 +52,14 @@ public sealed class HandOverTests
         {
             (TargetSession a, TargetSession b) = await world.OpenBothAsync();
 
+            await world.WaitAsync(1); // until the gateways have learnt of each other
+
             // The call of the second gateway comes while the first one still reads the header of its new lock.
             int reads = 0;
-            world.Gate = (_, operation) =>
-                !operation.IsWrite && ++reads == 2 ? world.WaitAsync(0.05) : Task.CompletedTask;
+            world.Gate = (name, operation) =>
+                name == a.Info.HeaderObject && !operation.IsWrite && ++reads == 2
+                    ? world.WaitAsync(0.05)
+                    : Task.CompletedTask;
             TimeSpan began = world.Now;
             Task<TargetStatus> first = a.FillAsync(0, 1);
             await world.WaitAsync(0.02);

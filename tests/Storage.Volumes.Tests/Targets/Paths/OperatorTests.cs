@@ -37,6 +37,7 @@ public sealed class OperatorTests
         Run(
             async (a, b) =>
             {
+                await _world.WaitAsync(1); // until the gateways have learnt of each other
                 var sizes = new List<long>();
                 a.Resized += sizes.Add; // its gateway would otherwise look only after half a minute
                 await _world.Store.Headers.ChangeHeaderAsync(Disk, header => header with { Size = 128 << 20 }, default);

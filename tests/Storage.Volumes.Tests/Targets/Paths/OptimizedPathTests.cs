@@ -120,7 +120,7 @@ public sealed class OptimizedPathTests
                     : Task.CompletedTask;
             await b.FillAsync(0, 2);
             Assert.True(outage.IsCompleted);
-            await _world.WaitAsync(7);
+            await _world.WaitAsync(7 + 2); // the owner may see only at its next renewal that the lock is wanted
             Assert.Equal((2, 2), (a.OptimizedPortal, b.OptimizedPortal));
         });
 

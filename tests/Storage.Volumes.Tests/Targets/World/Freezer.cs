@@ -9,6 +9,8 @@ namespace Storage.Targets.Tests;
 internal sealed class Freezer(TimeProvider time) : TimeProvider
 {
     private TaskCompletionSource? _thawed;
+    private long? _pausedAt;
+    private long _missed;
 
     public bool IsFrozen => _thawed is not null;
 
@@ -19,8 +21,16 @@ internal sealed class Freezer(TimeProvider time) : TimeProvider
 
     public void Freeze() => _thawed = new TaskCompletionSource();
 
+    /// <summary>Freezes it as a hypervisor does, so that its clocks stand still too.</summary>
+    public void Pause()
+    {
+        Freeze();
+        _pausedAt = time.GetTimestamp();
+    }
+
     public void Thaw()
     {
+        (_missed, _pausedAt) = (time.GetTimestamp() - GetTimestamp(), null);
         TaskCompletionSource thawed = _thawed!;
         _thawed = null;
         thawed.SetResult();
@@ -29,9 +39,9 @@ internal sealed class Freezer(TimeProvider time) : TimeProvider
     public IObjectClient Wrap(IObjectClient client, Func<string, ObjectOperation, Task> gate) =>
         new Client(client, this, gate);
 
-    public override long GetTimestamp() => time.GetTimestamp();
+    public override long GetTimestamp() => (_pausedAt ?? time.GetTimestamp()) - _missed;
 
-    public override DateTimeOffset GetUtcNow() => time.GetUtcNow();
+    public override DateTimeOffset GetUtcNow() => time.GetUtcNow() - time.GetElapsedTime(GetTimestamp());
 
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {

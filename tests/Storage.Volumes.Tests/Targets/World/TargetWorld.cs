@@ -64,6 +64,9 @@ public sealed class TargetWorld : TargetSite
 
     public void Freeze(TestGateway gateway) => _machines[gateway].Freezer.Freeze();
 
+    /// <summary>Freezes a gateway together with its clocks.</summary>
+    public void Pause(TestGateway gateway) => _machines[gateway].Freezer.Pause();
+
     public void Thaw(TestGateway gateway) => _machines[gateway].Freezer.Thaw();
 
     /// <summary>The gateway runs on, but reaches no OSD, and no other gateway reaches it.</summary>
