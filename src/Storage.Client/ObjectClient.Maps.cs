@@ -75,6 +75,7 @@ public sealed partial class ObjectClient
 
         if (map is not null && !ReferenceEquals(map, _map))
         {
+            _monitor.Time.OnMap(map);
             Volatile.Write(ref _map, map);
             OnMapChanged(map);
         }

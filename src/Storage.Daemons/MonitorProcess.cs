@@ -113,7 +113,7 @@ public sealed class MonitorProcess(
                         Host = host,
                     }
                     : options.Self.AdminAddress,
-                TimeProvider.System,
+                _daemon.Clock,
                 logging.Apply,
                 new AdminTls(home.Identity, home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null)
                 {

@@ -72,6 +72,9 @@ public sealed class MonitorDaemon : IDisposable
     /// <summary>The cluster's time. Any thread may use it.</summary>
     public ClusterClock Clock => _context.Clock;
 
+    /// <summary>Whether the monitors would notice after a start that all clocks have leapt; for simulators.</summary>
+    public bool HasRecordedTime => _parts.TimeKeeper.Recorded is not null;
+
     internal Guid Fsid => _context.Options.Fsid;
 
     /// <summary>Whether this monitor leads and has applied all that earlier leaders had committed.</summary>

@@ -55,13 +55,13 @@ public sealed partial class S3Gateway
     /// <summary>Creates a gateway.</summary>
     /// <param name="client">A client that may be called from any thread; see <see cref="LoopObjectClient"/>.</param>
     /// <param name="options">Settings.</param>
-    /// <param name="time">The clock.</param>
+    /// <param name="time">This machine's clocks. The time of day is taken from the client's monitors.</param>
     /// <param name="logger">Takes failures and slow requests.</param>
     public S3Gateway(IObjectClient client, S3Options options, TimeProvider time, ILogger logger)
     {
         _options = options;
         _logger = logger;
-        _time = time;
+        _time = time = client.TimeOn(time);
         _forwarded = new ForwardedHeaders(client);
         _cors = new DefaultCors(client);
 
@@ -171,6 +171,7 @@ public sealed partial class S3Gateway
         _cors.Attach(context, outcome);
         Introduce(context.Response, requestId);
         context.Features.Set<IUserNames>(_users);
+        context.Features.Set(_time);
         bool isPutOrPost = HttpMethods.IsPost(context.Request.Method) || HttpMethods.IsPut(context.Request.Method);
         if (isPutOrPost)
         {

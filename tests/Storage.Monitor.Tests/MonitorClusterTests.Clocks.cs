@@ -50,7 +50,7 @@ public sealed partial class MonitorClusterTests
         using ObjectClient client = ClientOf(_nodes[0]);
         var machine = new SteppedClock(_loop.TimeProvider) { Ahead = -s_step };
         TimeProvider time = client.TimeOn(machine);
-        Assert.Contains("no monitor has told", time.Judge().Doubt, StringComparison.Ordinal);
+        Assert.Contains("have not told", time.Judge().Doubt, StringComparison.Ordinal);
         Assert.True(_loop.RunUntil(() => client.Map is not null, TimeSpan.FromSeconds(1)));
 
         AssertNear(TrueTime, time.GetUtcNow());
@@ -58,6 +58,22 @@ public sealed partial class MonitorClusterTests
         Assert.False(time.Judge().HasReached(TrueTime - s_step));
         machine.Ahead = TimeSpan.FromMinutes(4);
         AssertTrusted(time, TrueTime);
+    }
+
+    [Fact]
+    public void UnderMonitorsOfTheReleaseBeforeNothingExpiresAndNothingIsDatedBeforeTheMap()
+    {
+        _nodes.ForEach(Kill);
+        _nodes.ForEach(node => node.Level = FormatLevel.SickDisks);
+        _nodes.ForEach(Start);
+        using ObjectClient client = ClientOf(_nodes[0]);
+        _loop.RunFor(TimeSpan.FromSeconds(10));
+        Assert.Contains("release 1.5", TimeOf(client).Judge().Doubt, StringComparison.Ordinal);
+
+        var follower = new TimeFollower(new SteppedClock(_loop.TimeProvider) { Ahead = -s_step });
+        follower.OnMap(client.Map!);
+        AssertNear(TrueTime, follower.Clock.GetUtcNow());
+        Assert.NotNull(follower.Clock.Judge().Doubt);
     }
 
     [Fact]

@@ -557,7 +557,7 @@ public sealed partial class MonitorClusterTests : IDisposable
         node.Instance++;
         node.Transport = _network.CreateTransport(
             node.Options.Self.Address.Host,
-            new PeerIdentity(EntityKind.Monitor, node.Options.Id, node.Instance),
+            new PeerIdentity(EntityKind.Monitor, node.Options.Id, node.Instance) { Level = node.Level },
             Fsid
         );
         node.Daemon = new MonitorDaemon(
@@ -626,6 +626,9 @@ public sealed partial class MonitorClusterTests : IDisposable
         public SickDisk? Disk { get; set; }
 
         public SteppedClock? Clock { get; set; }
+
+        /// <summary>The newest formats that it claims to read when it greets.</summary>
+        public byte Level { get; set; } = FormatLevel.Newest;
 
         public MemoryTransport? Transport { get; set; }
 

@@ -3,6 +3,7 @@ using Amazon.S3;
 using Amazon.S3.Model;
 using Storage.Messaging;
 using Storage.S3.Import;
+using Storage.S3.Tests.Kit;
 using Xunit;
 
 namespace Storage.S3.Tests;
@@ -182,6 +183,23 @@ public sealed class ImportTests : IAsyncLifetime
         Assert.Contains("k: ", Assert.Single(report.Problems), StringComparison.Ordinal);
         AmazonS3Exception error = await Assert.ThrowsAsync<AmazonS3Exception>(() => _new.GetAsync(bucket, "k"));
         Assert.Equal("ServiceUnavailable", error.ErrorCode);
+    }
+
+    [Fact]
+    public async Task AVersionThatTheOtherStoreHasDatedInTheFutureIsOlderThanWhatIsWrittenHere()
+    {
+        string bucket = await _old.NewBucketAsync();
+        await SetVersioningAsync(_old, bucket);
+        var ahead = new S3Gateway(_old.Cluster, _old.Options, new TestClock(TimeSpan.FromMinutes(10), 1), _old.Log);
+        await new RawClient(ahead, _old.User.Keys[0].AccessKey, _old.User.Keys[0].SecretKey).SendAsync(
+            $"PUT /{bucket}/k"
+        );
+        Assert.True((await ImportAsync(bucket)).IsComplete);
+        string imported = Assert.Single(await _new.Client.VersionsAsync(bucket)).VersionId;
+
+        // An id begins with its version's place, which is lower for a newer one.
+        string here = await _new.Client.WriteAsync(bucket, "other");
+        Assert.True(string.CompareOrdinal(here, imported) < 0, $"{imported} would hide {here}");
     }
 
     [Fact]

@@ -53,6 +53,20 @@ public sealed class MinioIdentityTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task ASessionThatAClockWhichWasAheadHasGivenDoesNotCount()
+    {
+        await ImportAsync();
+        var clock = new TestClock(TimeSpan.FromMinutes(10), 1);
+        RawClient ahead = As("reader") with
+        {
+            Gateway = new(_world.World.Cluster, _world.World.Options, clock, _world.Log),
+        };
+        RawClient session = As("reader").With(await ahead.CallAsync("sts", "GetSessionToken"));
+        Assert.Equal(200, await (session with { Gateway = ahead.Gateway }).StatusAsync("GET /box/k"));
+        Assert.Equal("ExpiredToken", RawClient.Find(await session.SendAsync("GET /box/k"), "Code"));
+    }
+
+    [Fact]
     public async Task ASessionKeepsThePolicyAndTheEndOfItsKey()
     {
         Edit("svcaccts", "1970-01-01T00:00:00Z", $"{DateTime.UtcNow.AddMinutes(5):O}");

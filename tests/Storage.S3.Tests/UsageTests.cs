@@ -90,6 +90,27 @@ public sealed class UsageTests(GatewayFixture gateway) : IClassFixture<GatewayFi
         Assert.Equal(1, (await ReadAsync(bucket)).GibHours, precision: 3);
     }
 
+    [Fact]
+    public async Task HoursThatAClockWhichWasAheadHasBilledAreTakenBack()
+    {
+        string bucket = await gateway.NewBucketAsync();
+        await gateway.PutAsync(bucket, "k", new byte[1 << 20]);
+        DateTimeOffset month = new(UsageBook.MonthOf(DateTimeOffset.UtcNow).AddMonths(1), default, TimeSpan.Zero);
+        await CountAsync(month.AddHours(100));
+        double before = (await ReadAsync(bucket)).GibHours;
+        await CountAsync(month.AddHours(600));
+        await CountAsync(month.AddHours(356));
+        Assert.Equal(before + 0.25, (await ReadAsync(bucket)).GibHours, precision: 3);
+
+        ValueTask CountAsync(DateTimeOffset at) =>
+            new S3Gateway(
+                gateway.Cluster,
+                gateway.Options,
+                new TestClock(at - DateTimeOffset.UtcNow, 1),
+                NullLogger.Instance
+            ).ReportOnceAsync(default);
+    }
+
     private async Task<S3Activity> ReadAsync(string bucket)
     {
         var admin = new S3Admin(gateway.Cluster, gateway.Options, TimeProvider.System);

@@ -25,6 +25,13 @@ public sealed class ClusterClock(TimeProvider machine, Func<TimeReading> read) :
     /// <inheritdoc/>
     public override TimeZoneInfo LocalTimeZone => machine.LocalTimeZone;
 
+    internal DateTimeOffset Earliest =>
+        read() switch
+        {
+            { State: TimeState.Unknown } => machine.GetUtcNow(),
+            var reading => reading.Leap < TimeSpan.Zero ? reading.Kept + reading.Leap : reading.Kept,
+        };
+
     /// <summary>Says how far a clock is off, as in <c>40d 0h ahead of</c>.</summary>
     public static string Describe(TimeSpan error) =>
         $"{Durations.Rough(error.Duration())} {(error > TimeSpan.Zero ? "ahead of" : "behind")}";
@@ -53,16 +60,16 @@ public sealed class ClusterClock(TimeProvider machine, Func<TimeReading> read) :
 
     internal TimeVerdict Judge()
     {
+        const string Causes =
+            "they have no quorum, their clocks disagree, or they run release 1.5 or older; see 'storage health'";
         TimeReading reading = read();
         TimeSpan error = reading.ErrorOf(machine.GetUtcNow());
         string? doubt =
-            reading.State == TimeState.Unknown
-                ? "no monitor has told the time: the monitors have no quorum, their clocks disagree, or they run "
-                    + "release 1.5 or older; see 'storage health'"
+            reading.State == TimeState.Unknown ? $"the monitors have not told the time: {Causes}"
             : reading.Leap != TimeSpan.Zero
                 ? $"{DescribeLeap(reading)}; if their clocks are right, run 'storage mon confirm-time'"
             : reading.State == TimeState.Unconfirmed
-                ? "no majority of the monitors has confirmed the time lately; see 'storage health'"
+                ? $"no majority of the monitors has confirmed the time lately: {Causes}"
             : error.Duration() > Tolerance ? $"this machine's clock is {Describe(error)} the cluster's time; set it"
             : null;
         return new TimeVerdict(NowBy(reading), doubt);

@@ -17,6 +17,26 @@ public static class ClusterTime
     public static TimeVerdict Judge(this TimeProvider time) =>
         time is ClusterClock clock ? clock.Judge() : new TimeVerdict(time.GetUtcNow(), null);
 
+    /// <summary>Whether a lease holds. One that would hold for far longer than it can was written by a wrong clock,
+    /// and does not.</summary>
+    /// <param name="now">The time.</param>
+    /// <param name="until">When the lease ends.</param>
+    /// <param name="longest">For how long such a lease is given at most.</param>
+    public static bool IsWithinLease(this DateTimeOffset now, DateTimeOffset until, TimeSpan longest) =>
+        until > now && until - now <= longest + ClusterClock.Tolerance;
+
+    /// <summary>Returns the time for judging the dates that outsiders have signed: this machine's, unless the monitors
+    /// contradict it. After a leap that is the new time at once, so a correction of all clocks locks nobody out.
+    /// </summary>
+    public static DateTimeOffset GetCheckedWallTime(this TimeProvider time) =>
+        time is ClusterClock clock && clock.Error.Duration() <= ClusterClock.Tolerance
+            ? clock.Machine.GetUtcNow()
+            : time.GetUtcNow();
+
+    /// <summary>Returns the earliest time that it may be. It differs from the clock's only during a leap.</summary>
+    public static DateTimeOffset GetEarliestTime(this TimeProvider time) =>
+        time is ClusterClock clock ? clock.Earliest : time.GetUtcNow();
+
     /// <summary>Returns this machine's own clocks, for dealings with programs outside of the cluster.</summary>
     public static TimeProvider OfMachine(this TimeProvider time) => time is ClusterClock clock ? clock.Machine : time;
 }

@@ -7,6 +7,7 @@ using Microsoft.AspNetCore.WebUtilities;
 using Microsoft.IdentityModel.JsonWebTokens;
 using Microsoft.IdentityModel.Protocols.OpenIdConnect;
 using Microsoft.IdentityModel.Tokens;
+using Storage.Cluster;
 using Storage.Rpc.Admin;
 using Storage.S3.Sts;
 
@@ -28,7 +29,7 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
     private long _nextClientTestUnixSeconds;
     private long _refusedUntilUnixSeconds;
 
-    private long NowUnixSeconds => Time.GetUtcNow().ToUnixTimeSeconds();
+    private long NowUnixSeconds => Time.GetCheckedWallTime().ToUnixTimeSeconds();
 
     private string ClientId => Provider.Oidc.ClientId;
 
@@ -75,7 +76,8 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
     )
     {
         string? wrong =
-            !challenge.Accepts(query("state"), Time.GetUtcNow()) ? "this login is too old, or began in another browser"
+            !challenge.Accepts(query("state"), Time.OfMachine().GetUtcNow())
+                ? "this login is too old, or began in another browser"
             : query("iss") is { Length: > 0 } issuer && issuer != Provider.Url ? "the answer is from another issuer"
             : query("code").Length == 0 ? $"the provider has refused ({string.Concat(query("error").Take(40))})"
             : null;
@@ -210,7 +212,7 @@ internal sealed class OidcClient(LoginProvider provider, TimeProvider time) : Pr
                 : await DiscoverAsync(http, cancellation);
         TokenValidationResult result = await new JsonWebTokenHandler().ValidateTokenAsync(
             token,
-            WebTokenRules.For(Provider.Url, [ClientId], metadata.SigningKeys, Time.GetUtcNow().UtcDateTime)
+            WebTokenRules.For(Provider.Url, [ClientId], metadata.SigningKeys, Time.GetCheckedWallTime().UtcDateTime)
         );
         if (!result.IsValid)
         {

@@ -98,6 +98,7 @@ public sealed class PersonSession
             !_host.Settings.MappingsOf(Confirmation.Person).Any() ? "none of the person's groups is mapped"
             : _host.IsWithdrawn(Principal) ? "the identity was withdrawn"
             : now >= Expires ? "the login has expired"
+            : now < Confirmation.Asked - ClusterClock.Tolerance ? "the cluster's time was set back"
             : now >= ConfirmedUntil ? "the provider has not confirmed the login in time"
             : null;
         return Interlocked.CompareExchange(ref _endReason, reason, null) ?? reason;

@@ -75,7 +75,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     public bool HasLeader => daemon.LeaderId != 0;
 
     /// <summary>The logins through providers at this monitor.</summary>
-    public PersonLogins People => field ??= new(new MonitorLoginHost(this, daemon), TimeProvider.System);
+    public PersonLogins People => field ??= new(new MonitorLoginHost(this, daemon), daemon.Clock);
 
     // None of this is worth a monitor's life. Calls fail as a matter of course while there is no quorum.
     internal ChoreRunner Chores =>

@@ -97,5 +97,19 @@ public sealed class TimeFollower
         }
     }
 
+    /// <summary>Takes the date of a map as the time, if no monitor has told it and this machine's clock is far behind
+    /// that date. Older monitors never tell it, and what is dated too early expires too early.</summary>
+    public void OnMap(ClusterMap map)
+    {
+        if (
+            _time.Read() is { State: TimeState.Unknown } own
+            && TimeSpan.FromMilliseconds(map.ModifiedUnixMilliseconds - own.Kept.ToUnixTimeMilliseconds()) is var lead
+            && lead > ClusterClock.Tolerance
+        )
+        {
+            _time.Take(new TimeReading(TimeState.Unconfirmed, own.Kept + lead), _time.Running);
+        }
+    }
+
     private bool HasErrorChanged() => (Clock.Error - _last.Error).Duration() > ClusterClock.Tolerance;
 }

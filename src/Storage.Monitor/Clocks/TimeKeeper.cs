@@ -33,7 +33,8 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
 
     private CarriedTime Time => context.Carried;
 
-    private DateTimeOffset? Recorded =>
+    /// <summary>The time in the record; null if there is none.</summary>
+    public DateTimeOffset? Recorded =>
         context.State.Records.Find(RecordName) is { Length: sizeof(long) } record
             ? new DateTimeOffset(BinaryPrimitives.ReadInt64LittleEndian(record), TimeSpan.Zero)
             : null;

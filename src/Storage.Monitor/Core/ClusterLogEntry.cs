@@ -20,7 +20,7 @@ public enum EventLevel : byte
 
 /// <summary>An event of the cluster log. The log is replicated: every monitor holds the same entries.</summary>
 /// <param name="Sequence">Number, 1 and up.</param>
-/// <param name="UnixMilliseconds">When, by the leader's clock.</param>
+/// <param name="UnixMilliseconds">When, by the cluster's time.</param>
 /// <param name="Level">Weight.</param>
 /// <param name="Source">Who says it, as in <c>mon.a</c>.</param>
 /// <param name="Text">One line.</param>

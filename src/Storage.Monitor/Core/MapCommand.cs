@@ -9,7 +9,7 @@ namespace Storage.Monitor.Core;
 /// reply), clock i64 (not in version 2), <see cref="PrivateEdits"/> (only in version 4, which is written
 /// only for them).
 /// </summary>
-/// <param name="UnixMilliseconds">When the leader made it, by its wall clock.</param>
+/// <param name="UnixMilliseconds">When the leader made it, by the cluster's time.</param>
 /// <param name="ClockMilliseconds">When it made it by the clock that the monitors keep in common
 /// (<see cref="MapState.ClockMilliseconds"/>).</param>
 /// <param name="Founding">An encoded <see cref="ClusterMap"/>: the cluster's first. Void if there is a map.</param>

@@ -85,7 +85,7 @@ public sealed partial class MapLeader
 
     /// <summary>Time passed. Call it several times a second.</summary>
     /// <param name="now">Time on the loop.</param>
-    /// <param name="unixMilliseconds">The wall clock, for what people read.</param>
+    /// <param name="unixMilliseconds">The cluster's time, for what people read.</param>
     public void Tick(TimeSpan now, long unixMilliseconds)
     {
         TimeSpan gap = now - _lastTick;

@@ -3,6 +3,7 @@ using System.Net;
 using System.Security.Authentication;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;
+using Storage.Cluster;
 using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Objects;
@@ -169,11 +170,13 @@ internal sealed class RequestFacts(
             _ => null,
         };
 
+    private TimeProvider Clock => request?.HttpContext.Features.Get<TimeProvider>() ?? TimeProvider.System;
+
     private string? OfRequest(string name) =>
         name switch
         {
-            "aws:currenttime" => Time(DateTimeOffset.UtcNow),
-            "aws:epochtime" => Number(DateTimeOffset.UtcNow.ToUnixTimeSeconds()),
+            "aws:currenttime" => Time(Clock.GetUtcNow()),
+            "aws:epochtime" => Number(Clock.GetUtcNow().ToUnixTimeSeconds()),
             "aws:referer" => Header("Referer"),
             "aws:resourceaccount" => ValueOf("s3:resourceaccount"),
 
@@ -192,7 +195,7 @@ internal sealed class RequestFacts(
             "s3:versionid" => Query("versionId"),
             "s3:object-lock-mode" or "s3:object-lock-legal-hold" or RetainUntil => Header("x-amz-" + name[3..]),
             "s3:object-lock-remaining-retention-days" => PolicyValues.Date(ValueOf(RetainUntil) ?? "") is { } until
-                ? Number((long)Math.Ceiling((until - DateTimeOffset.UtcNow).TotalDays))
+                ? Number((long)Math.Ceiling((until - Clock.GetUtcNow()).TotalDays))
                 : null,
             "s3:x-amz-copy-source" => S3Uri.Decode(Header(name[3..])?.Replace('+', ' ') ?? "").TrimStart('/'),
             _ => ConditionKeys.IsHeader(name) ? Header(name[3..]) : null,
@@ -209,7 +212,7 @@ internal sealed class RequestFacts(
             DateTimeStyles.AssumeUniversal,
             out DateTimeOffset signed
         )
-            ? Number(Math.Max(0, (long)(DateTimeOffset.UtcNow - signed).TotalMilliseconds))
+            ? Number(Math.Max(0, (long)(Clock.GetCheckedWallTime() - signed).TotalMilliseconds))
         : null;
 
     // Versions before 1.2 have obsolete names; they all count as the oldest.

@@ -3,6 +3,7 @@ using System.Text;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
 using Microsoft.Net.Http.Headers;
+using Storage.Cluster;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Authentication;
@@ -177,7 +178,7 @@ internal sealed class PostSignature(
         }
 
         PostPolicy read = PostPolicy.Parse(json.AsMemory(0, length));
-        if (read.Expires < time.GetUtcNow())
+        if (read.Expires < time.GetCheckedWallTime())
         {
             throw new S3Exception(S3Error.AccessDenied, "Invalid according to Policy: Policy expired.");
         }
@@ -201,7 +202,7 @@ internal sealed class PostSignature(
                 DateTimeStyles.AssumeUniversal,
                 out DateTimeOffset signed
             )
-                ? ((long)(time.GetUtcNow() - signed).TotalMilliseconds).ToString(CultureInfo.InvariantCulture)
+                ? ((long)(time.GetCheckedWallTime() - signed).TotalMilliseconds).ToString(CultureInfo.InvariantCulture)
             : isSigned && !isNew ? SignatureV2.Age
             : "";
         return new Dictionary<string, string>

@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
+using Storage.Cluster;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Authentication;
@@ -170,7 +171,7 @@ public sealed class SignatureV2(
             );
         }
 
-        return (time.GetUtcNow() - date).Duration() <= SignatureV4.Skew
+        return SignatureV4.IsTimely(date, time)
             ? isOwn
                 ? ""
                 : text
@@ -184,7 +185,9 @@ public sealed class SignatureV2(
             throw new S3Exception(S3Error.AccessDenied, "Invalid date (should be seconds since epoch): " + expires);
         }
 
-        return time.GetUtcNow().ToUnixTimeSeconds() <= seconds ? expires : throw new S3Exception(S3Error.ExpiredToken);
+        return time.GetCheckedWallTime().ToUnixTimeSeconds() <= seconds
+            ? expires
+            : throw new S3Exception(S3Error.ExpiredToken);
     }
 
     private static bool IsAmz(string name) => name.StartsWith("x-amz-", StringComparison.OrdinalIgnoreCase);

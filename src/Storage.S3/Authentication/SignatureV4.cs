@@ -4,6 +4,7 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using Microsoft.AspNetCore.Http;
+using Storage.Cluster;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Authentication;
@@ -425,8 +426,8 @@ public sealed class SignatureV4(
             throw new S3Exception(S3Error.AuthorizationHeaderMalformed, "The credential's date is not the request's.");
         }
 
-        TimeSpan age = time.GetUtcNow() - signedAt;
-        if (age < -Skew || (!claim.ByQuery && age > Skew))
+        TimeSpan age = time.GetCheckedWallTime() - signedAt;
+        if (claim.ByQuery ? age < -Skew : !IsTimely(signedAt, time))
         {
             throw new S3Exception(S3Error.RequestTimeTooSkewed);
         }
@@ -436,6 +437,12 @@ public sealed class SignatureV4(
             throw new S3Exception(S3Error.ExpiredToken);
         }
     }
+
+    /// <summary>Whether the date of a request is near enough. Clients on the gateway's machine share its clock, and
+    /// are served even if that is wrong.</summary>
+    internal static bool IsTimely(DateTimeOffset signedAt, TimeProvider time) =>
+        (time.OfMachine().GetUtcNow() - signedAt).Duration() <= Skew
+        || (time.GetCheckedWallTime() - signedAt).Duration() <= Skew;
 
     // What is not signed could be changed on the way; the host and every x-amz- header must be signed.
     private static void CheckSignedHeaders(HttpRequest request, Claim claim)

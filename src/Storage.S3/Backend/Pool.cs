@@ -42,7 +42,7 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
             : [];
 
     internal static Pool OfIndex(IObjectClient client, S3Options options, TimeProvider time) =>
-        new(client, options.IndexPool) { WaitsForEver = options.WaitsForEver, Time = time };
+        new(client, options.IndexPool) { WaitsForEver = options.WaitsForEver, Time = client.TimeOn(time) };
 
     internal static Pool OfData(IObjectClient client, S3Options options) =>
         new(client, options.DataPool) { WaitsForEver = options.WaitsForEver };

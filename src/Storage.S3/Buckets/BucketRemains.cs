@@ -39,7 +39,8 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
         else if (
             state.Creating.Split(' ') is [_, { } since]
             && long.TryParse(since, NumberStyles.None, CultureInfo.InvariantCulture, out long began)
-            && DateTimeOffset.FromUnixTimeMilliseconds(began) + options.AbandonedUploadDelay < time.GetUtcNow()
+            && time.Judge() is { Doubt: null, Now: var now }
+            && (now - DateTimeOffset.FromUnixTimeMilliseconds(began)).Duration() > options.AbandonedUploadDelay
         )
         {
             await _names.ReleaseAsync(name, state.Creating, cancellation);
@@ -182,7 +183,12 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
     // A large bucket may always have been resharded of late, so the shard also notes when it was first found unused.
     private async ValueTask<bool> IsLongUnusedAsync(string shard, BucketRecord bucket, CancellationToken cancellation)
     {
-        long now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        if (time.Judge() is not { Doubt: null } verdict)
+        {
+            return false;
+        }
+
+        long now = verdict.Now.ToUnixTimeMilliseconds();
         long limit = now - (long)options.GarbageDelay.TotalMilliseconds;
         if (bucket.ReshardedUnixMilliseconds < limit)
         {
@@ -192,9 +198,14 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
         ObjectOperation read = new ObjectOperation().AddAttribute(OperationCode.GetAttribute, UnusedAttribute);
         using (OperationResult result = await pool.RunAsync(shard, read, cancellation))
         {
-            if (result.IsOk)
+            // A note from the future is written anew.
+            if (
+                result.IsOk
+                && long.Parse(result.InlineOf(0), CultureInfo.InvariantCulture) is var found
+                && found <= now
+            )
             {
-                return long.Parse(result.InlineOf(0), CultureInfo.InvariantCulture) < limit;
+                return found < limit;
             }
         }
 

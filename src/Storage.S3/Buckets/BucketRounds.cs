@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Reactor;
 using Storage.S3.Backend;
 
@@ -64,7 +65,7 @@ internal sealed class BucketRounds(Pool pool, S3Options options, TimeProvider ti
             () => TimeSpan.FromSeconds(Math.Clamp(Day.TotalSeconds / 24, 1, 5)),
             async () =>
             {
-                if (time.GetElapsedTime(done) >= Day / 24)
+                if (time.GetElapsedTime(done) >= Day / 24 && time.Judge().Doubt is null)
                 {
                     await runner.TryAsync(what, cancellation, () => RunRoundAsync(chore, running, cancellation));
                     done = time.GetTimestamp();
@@ -108,9 +109,11 @@ internal sealed class BucketRounds(Pool pool, S3Options options, TimeProvider ti
 
         async Task WorkAsync()
         {
+            // Each chore destroys, bills or dates by the time. A gateway with a right clock can take the turn.
             var turns = new ShardTurns(pool, chore.Name, time);
             if (
-                (await new BucketNames(pool).ReadAsync(name, cancellation)).Bucket is { } bucket
+                time.Judge().Doubt is null
+                && (await new BucketNames(pool).ReadAsync(name, cancellation)).Bucket is { } bucket
                 && chore.Concerns(bucket)
                 && (
                     period is not { } length || await turns.TryTakeAsync(bucket.Layout.FirstShard, length, cancellation)

@@ -94,7 +94,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             last = long.Parse(result.InlineOf(0), CultureInfo.InvariantCulture);
         }
 
-        return DateTimeOffset.FromUnixTimeMilliseconds(last) + s_patience < time.GetUtcNow();
+        return (time.GetUtcNow() - DateTimeOffset.FromUnixTimeMilliseconds(last)).Duration() > s_patience;
     }
 
     private async ValueTask<bool> ReshardAsync(NameState state, ReshardPlan plan, CancellationToken cancellation)

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
 
@@ -16,6 +17,9 @@ namespace Storage.S3.Buckets;
 /// <param name="time">The clock.</param>
 internal sealed class ShardTurns(Pool pool, string attribute, TimeProvider time)
 {
+    // No work has a longer period, so a turn that ends later was taken by a wrong clock.
+    private static readonly TimeSpan s_longest = TimeSpan.FromDays(1);
+
     /// <summary>Takes a shard for some time.</summary>
     /// <returns>False if another gateway has it, or there is no such shard.</returns>
     internal async ValueTask<bool> TryTakeAsync(string shard, TimeSpan period, CancellationToken cancellation)
@@ -39,7 +43,8 @@ internal sealed class ShardTurns(Pool pool, string attribute, TimeProvider time)
                 CultureInfo.InvariantCulture,
                 out long until
             )
-            && until > now.ToUnixTimeMilliseconds()
+            && until <= DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
+            && now.IsWithinLease(DateTimeOffset.FromUnixTimeMilliseconds(until), s_longest)
         )
         {
             return false;

@@ -1,4 +1,5 @@
 using Storage.Client;
+using Storage.Cluster;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Events;
@@ -30,7 +31,10 @@ internal sealed class FeedCursor(BucketFeed feed, long next, TimeProvider time)
         _watch = new ObjectWatch();
         FeedState state = await feed.ReadStateAsync(cancellation, _watch) ?? throw new S3Exception(EventsLost);
         DateTimeOffset now = time.GetUtcNow();
-        if (state.Until - now < BucketFeed.Lease * 0.75 && !await feed.TryRenewAsync(now, cancellation))
+        if (
+            !now.IsWithinLease(state.Until - (BucketFeed.Lease * 0.75), BucketFeed.Lease)
+            && !await feed.TryRenewAsync(now, cancellation)
+        )
         {
             throw new S3Exception(EventsLost);
         }

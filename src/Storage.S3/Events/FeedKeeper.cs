@@ -50,7 +50,7 @@ internal sealed class FeedKeeper(Pool pool, BucketStore buckets, TimeProvider ti
     {
         while (await feed.ReadStateAsync(cancellation) is { } state)
         {
-            if (state.Until > time.GetUtcNow())
+            if (time.GetUtcNow().IsWithinLease(state.Until, BucketFeed.Lease))
             {
                 return state;
             }
@@ -69,7 +69,7 @@ internal sealed class FeedKeeper(Pool pool, BucketStore buckets, TimeProvider ti
     {
         // The feed of a young mark may be about to be made.
         if (
-            time.GetUtcNow() - mark.Since < BucketFeed.Lease
+            time.GetUtcNow().IsWithinLease(mark.Since + BucketFeed.Lease, BucketFeed.Lease)
             || await FindLivingAsync(new BucketFeed(pool, mark), cancellation) is not null
         )
         {

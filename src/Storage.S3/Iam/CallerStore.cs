@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Storage.Cluster;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
@@ -145,6 +146,11 @@ internal sealed class CallerStore(
         DateTimeOffset issued = DateTimeOffset.FromUnixTimeSeconds(
             grant.IssuedUnixSeconds ?? grant.ExpiresUnixSeconds - SessionGrant.LongestSession
         );
+        if (issued > time.GetUtcNow() + ClusterClock.Tolerance)
+        {
+            throw new S3Exception(S3Error.ExpiredSession); // a wrong clock has made it, and it would last far too long
+        }
+
         CredentialSource source = grant.Source ?? new CredentialSource(grant.Account, issued.ToUnixTimeMilliseconds());
         S3User? giver = source.Account == grant.Account ? owner : await users.FindAsync(source.Account, cancellation);
         Known? key = source.AccessKey is null ? null : await ReadKeyAsync(source.AccessKey, cancellation);

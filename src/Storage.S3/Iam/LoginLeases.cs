@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Text;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
 
@@ -35,7 +36,7 @@ internal sealed class LoginLeases(Pool pool, TimeProvider time)
     {
         await foreach ((byte[] key, byte[] value) in pool.EnumerateOmapAsync(ObjectName, "", 1000, cancellation))
         {
-            if (EndOf(value) + s_keptAfterEnd < time.GetUtcNow())
+            if (time.Judge().HasReached(EndOf(value) + s_keptAfterEnd))
             {
                 await RemoveAsync(key, cancellation);
             }

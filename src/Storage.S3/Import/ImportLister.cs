@@ -1,4 +1,5 @@
 using System.Text;
+using Storage.Cluster;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Protocol;
@@ -100,13 +101,14 @@ internal sealed class ImportLister(
     }
 
     // A version's order is its time, as far as that agrees with the listing and with the versions that are here.
-    private static long[] OrdersOf(VersionMatch[] newestFirst)
+    private long[] OrdersOf(VersionMatch[] newestFirst)
     {
         var orders = new long[newestFirst.Length];
         for (int i = orders.Length - 1; i >= 0; i--)
         {
             long older = i + 1 < orders.Length ? orders[i + 1] : 0;
-            orders[i] = OrderHere(i) ?? Math.Max(newestFirst[i].There.Modified * 1000, older + 1);
+            orders[i] = OrderHere(i)
+                ?? Math.Max(IsAhead(newestFirst[i].There) ? 0 : newestFirst[i].There.Modified * 1000, older + 1);
         }
 
         for (int i = 1; i < orders.Length; i++)
@@ -122,6 +124,10 @@ internal sealed class ImportLister(
                 : null;
     }
 
+    // A date in the future says nothing, and must not hide what clients have written here.
+    private bool IsAhead(ListedVersion version) =>
+        version.Modified > (time.GetUtcNow() + ClusterClock.Tolerance).ToUnixTimeMilliseconds();
+
     private async ValueTask AddAsync(ListedVersion version, long order, CancellationToken cancellation)
     {
         BucketRecord bucket = target.Bucket;
@@ -135,7 +141,8 @@ internal sealed class ImportLister(
             KeyHistory history = await target.Index.ReadAsync(bucket, version.Key, id, cancellation);
             bool hasIds = history.Settings.Versioning != VersioningState.Never;
             if (
-                history.Add(hasIds ? entry with { Order = order, VersionId = id } : entry) is not { } change
+                (!hasIds && history.Current is not null && IsAhead(version))
+                || history.Add(hasIds ? entry with { Order = order, VersionId = id } : entry) is not { } change
                 || await target.Index.TryCommitAsync(
                     bucket,
                     change,

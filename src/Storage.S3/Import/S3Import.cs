@@ -39,7 +39,7 @@ public sealed class S3Import
         ArgumentNullException.ThrowIfNull(options);
         _pool = Pool.OfIndex(client, options, time);
         _options = options;
-        _time = time;
+        _time = time = client.TimeOn(time);
         _buckets = new BucketStore(_pool, options, time);
         _users = new UserStore(client, options, time);
         _sources = new ImportSources(_pool, time);

@@ -45,7 +45,7 @@ public sealed class KeyService : IEncryptionKeys
     {
         ArgumentNullException.ThrowIfNull(options);
         _pool = Pool.OfIndex(client, options, time);
-        _time = time;
+        _time = client.TimeOn(time);
     }
 
     /// <summary>Makes a key.</summary>

@@ -30,10 +30,17 @@ internal readonly record struct LifecycleClock(TimeSpan Day)
             : end;
     }
 
+    /// <summary>When a version was made at the earliest, in Unix milliseconds. A clock that was behind has dated it too
+    /// early, but its order still lies after that of the version before. An order in the future says nothing.</summary>
+    internal static long BirthOf(ObjectEntry entry, DateTimeOffset now) =>
+        entry.Order / 1000 <= now.ToUnixTimeMilliseconds()
+            ? Math.Max(entry.ModifiedUnixMilliseconds, entry.Order / 1000)
+            : entry.ModifiedUnixMilliseconds;
+
     /// <summary>When an object ends by a rule; null if it does not.</summary>
-    internal DateTimeOffset? EndOf(LifecycleRule rule, string key, ObjectEntry entry) =>
+    internal DateTimeOffset? EndOf(LifecycleRule rule, string key, ObjectEntry entry, long bornUnixMilliseconds) =>
         !rule.Covers(key, entry) ? null
-        : rule.Days is { } days ? EndOf(entry.ModifiedUnixMilliseconds, days)
+        : rule.Days is { } days ? EndOf(bornUnixMilliseconds, days)
         : rule.Date;
 
     /// <summary>The storage class that a version should have by now; null if it stays. Of several the last one that is
@@ -80,7 +87,7 @@ internal readonly record struct LifecycleClock(TimeSpan Day)
 
         var clock = new LifecycleClock(s_realDay);
         (DateTimeOffset? End, string Id) first = rules
-            .Select(rule => (End: clock.EndOf(rule, key, entry), rule.Id))
+            .Select(rule => (End: clock.EndOf(rule, key, entry, entry.ModifiedUnixMilliseconds), rule.Id))
             .Where(found => found.End < DateTimeOffset.MaxValue)
             .OrderBy(found => found.End)
             .FirstOrDefault(); // MinBy fails if no rule covers the object

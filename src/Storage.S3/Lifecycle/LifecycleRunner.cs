@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Storage.Cluster;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Events;
@@ -58,7 +59,7 @@ internal sealed partial class LifecycleRunner(
             {
                 if (next == key)
                 {
-                    await JudgeOlderAsync(run, key, entry, newer++, previous!.ModifiedUnixMilliseconds, cancellation);
+                    await JudgeOlderAsync(run, key, entry, newer++, previous!, cancellation);
                 }
                 else
                 {
@@ -79,11 +80,19 @@ internal sealed partial class LifecycleRunner(
         string key,
         ObjectEntry entry,
         int newer,
-        long sinceUnixMilliseconds,
+        ObjectEntry successor,
         CancellationToken cancellation
     )
     {
-        DateTimeOffset now = time.GetUtcNow();
+        if (time.Judge() is not { Doubt: null, Now: var now })
+        {
+            return default;
+        }
+
+        long sinceUnixMilliseconds = Math.Max(
+            LifecycleClock.BirthOf(successor, now),
+            LifecycleClock.BirthOf(entry, now)
+        );
         bool ends = run.Rules.Any(rule =>
             rule.OldVersionDays is { } days
             && newer > rule.KeptVersions
@@ -102,17 +111,17 @@ internal sealed partial class LifecycleRunner(
         CancellationToken cancellation
     )
     {
-        if (entry is null || (entry.IsMarker && versions > 1))
+        if (entry is null || (entry.IsMarker && versions > 1) || time.Judge() is not { Doubt: null, Now: var now })
         {
             return default;
         }
 
-        DateTimeOffset now = time.GetUtcNow();
+        long born = LifecycleClock.BirthOf(entry, now);
         bool ends = run.Rules.Any(rule =>
-            run.Clock.EndOf(rule, key, entry) <= now
+            run.Clock.EndOf(rule, key, entry, born) <= now
             || (entry.IsMarker && rule.RemovesMarkers && rule.Covers(key, entry))
         );
-        string? storage = run.Clock.ClassOf(run.Rules, key, entry, 0, entry.ModifiedUnixMilliseconds, now);
+        string? storage = run.Clock.ClassOf(run.Rules, key, entry, 0, born, now);
         return ApplyAsync(run, key, entry with { IsLatest = true }, ends, storage, cancellation);
     }
 
@@ -165,7 +174,11 @@ internal sealed partial class LifecycleRunner(
         CancellationToken cancellation
     )
     {
-        DateTimeOffset now = time.GetUtcNow();
+        if (time.Judge() is not { Doubt: null, Now: var now })
+        {
+            return false;
+        }
+
         bool isObject = judged is { IsLatest: true, IsMarker: false };
         string? version = isObject ? null : judged.VersionId ?? VersionId.Null;
         KeyHistory history = await changes.Index.ReadAsync(run.Bucket, key, version, cancellation);
@@ -231,7 +244,6 @@ internal sealed partial class LifecycleRunner(
             return;
         }
 
-        DateTimeOffset now = time.GetUtcNow();
         (string Key, string Id) last = ("", "");
         UploadPage page;
         do
@@ -244,7 +256,7 @@ internal sealed partial class LifecycleRunner(
                     && run.Rules.Any(rule =>
                         rule.UploadDays is { } days
                         && rule.Covers(key, record.Tags)
-                        && run.Clock.EndOf(record.CreatedUnixMilliseconds, days) <= now
+                        && time.Judge().HasReached(run.Clock.EndOf(record.CreatedUnixMilliseconds, days))
                     )
                 )
                 {

@@ -1,5 +1,6 @@
 using Microsoft.AspNetCore.Http;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
@@ -135,7 +136,7 @@ internal sealed class RequestMeter(Pool pool, TimeProvider time, ChoreRunner cho
         }
 
         await _hours.WriteAsync(cancellation);
-        DateOnly open = UsageBook.MonthOf(time.GetUtcNow().AddDays(-1)); // a clock may be set back
+        DateOnly open = UsageBook.MonthOf(time.GetEarliestTime().AddDays(-1)); // a clock may be set back
         foreach (Account past in _sums.Keys.Where(account => account.Month < open).ToArray())
         {
             _sums.Remove(past);

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -26,7 +27,11 @@ internal sealed class SizeMeter(Pool pool, TimeProvider time) : IBucketChore
 
     private async ValueTask AddAsync(BucketRecord bucket, bool isRemoved, CancellationToken cancellation)
     {
-        DateTimeOffset now = time.GetUtcNow();
+        if (time.Judge() is not { Doubt: null, Now: var now })
+        {
+            return; // the next count bills this time too
+        }
+
         DateOnly month = UsageBook.MonthOf(now);
         string book = UsageBook.NameOf(bucket);
         var change = new ObjectOperation();
@@ -41,17 +46,25 @@ internal sealed class SizeMeter(Pool pool, TimeProvider time) : IBucketChore
 
         double hours = (now - DateTimeOffset.FromUnixTimeMilliseconds(last.UnixMilliseconds)).TotalHours;
         double pause = isRemoved || bucket.Settings.IsCounted ? 0 : Math.Min(24, last.Objects / ObjectsPerHour);
-        if (hours < pause || (isRemoved && last.Bytes == 0))
+        bool wasAhead = hours < -ClusterClock.Tolerance.TotalHours;
+        if ((hours < pause && !wasAhead) || (isRemoved && last.Bytes == 0))
         {
             return;
         }
 
         S3Usage held = await new UsageCounter(pool).CountAsync(bucket, cancellation);
+        double gib = (last.Bytes + held.Bytes) / 2.0 / (1 << 30);
+        double sum = (present?.Sums.GibHours ?? 0) + (gib * hours);
+        if (wasAhead)
+        {
+            // A clock that was ahead has billed hours that have not passed, perhaps those of earlier months too.
+            double hoursOfMonth = (now.UtcDateTime - month.ToDateTime(default)).TotalHours;
+            sum = Math.Clamp(sum, 0, (double)Math.Max(last.Bytes, held.Bytes) / (1 << 30) * hoursOfMonth);
+        }
+
         var record = new UsageRecord
         {
-            Sums = new S3Activity(
-                GibHours: (present?.Sums.GibHours ?? 0) + ((last.Bytes + held.Bytes) / 2.0 / (1 << 30) * hours)
-            ),
+            Sums = new S3Activity(GibHours: sum),
             Last = new SizeSample(bucket.Id, now.ToUnixTimeMilliseconds(), held.Objects, held.Bytes),
         };
         change.Add(

@@ -54,10 +54,12 @@ internal sealed partial class GarbageCollector(
         _urgency.IsUrgent
         || Cluster.KnownSettings.LifecycleDay.In(index.Client.Map, TimeSpan.MaxValue) < options.GarbageDelay;
 
-    // Data that is due before this goes.
-    private DateTimeOffset Horizon =>
-        time.GetUtcNow()
-        + (Hurries && options.GarbageDelay > s_shortDelay ? options.GarbageDelay - s_shortDelay : default);
+    // Data goes so long before it is due.
+    private TimeSpan Advance =>
+        Hurries && options.GarbageDelay > s_shortDelay ? options.GarbageDelay - s_shortDelay : default;
+
+    private TimeSpan LongestDelay =>
+        options.GarbageDelay > options.AbandonedUploadDelay ? options.GarbageDelay : options.AbandonedUploadDelay;
 
     /// <summary>A request has found no room. For some minutes, who deletes objects to make some gets it soon.</summary>
     internal void Hurry() => _urgency.OnRefused();
@@ -178,7 +180,8 @@ internal sealed partial class GarbageCollector(
         bool isTaken = false;
         var turns = new ShardTurns(index, turn, time);
         await TryAsync("the pool", cancellation, async () =>
-            isTaken = await turns.TryTakeAsync(WorkLists.ObjectName, period * 0.9, cancellation)
+            isTaken =
+                time.Judge().Doubt is null && await turns.TryTakeAsync(WorkLists.ObjectName, period * 0.9, cancellation)
         );
         return isTaken;
     }
@@ -220,7 +223,8 @@ internal sealed partial class GarbageCollector(
             await TryAsync(shard, cancellation, async () =>
             {
                 if (
-                    !await remains.IsTidyAsync(shard, cancellation)
+                    time.Judge().Doubt is null // else the turn is left to a gateway with a right clock
+                    && !await remains.IsTidyAsync(shard, cancellation)
                     && (period is not { } length || await turns.TryTakeAsync(shard, length, cancellation))
                 )
                 {
@@ -275,7 +279,12 @@ internal sealed partial class GarbageCollector(
     // Uploads end when nobody goes on with them, and when their bucket has gone.
     private async ValueTask ExpireUploadsAsync(string shard, BucketRemains remains, CancellationToken cancellation)
     {
-        long limit = (time.GetUtcNow() - options.AbandonedMultipartDelay).ToUnixTimeMilliseconds();
+        if (time.Judge() is not { Doubt: null, Now: var now })
+        {
+            return;
+        }
+
+        long limit = (now - options.AbandonedMultipartDelay).ToUnixTimeMilliseconds();
         bool? isGone = null;
         BucketRecord? bucket = remains.IndexedBy(shard);
         await foreach ((byte[] key, byte[] value) in index.EnumerateOmapAsync(shard, "u:", 100, cancellation))
@@ -353,13 +362,23 @@ internal sealed partial class GarbageCollector(
         if (
             parts.Length != 3
             || !long.TryParse(parts[1], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long due)
-            || due > Horizon.ToUnixTimeMilliseconds()
+            || time.Judge() is not { Doubt: null, Now: var now }
         )
         {
             return null;
         }
 
-        var note = new DataNote(shard, key, value, Encoding.UTF8.GetBytes("d:" + parts[2]));
+        // An entry that a wrong clock has put off gets a new date, so that its space is not held for years.
+        bool isPutOff = due > (now + LongestDelay + TimeSpan.FromDays(1)).ToUnixTimeMilliseconds();
+        if (!isPutOff && due > (now + Advance).ToUnixTimeMilliseconds())
+        {
+            return null;
+        }
+
+        byte[] name = isPutOff
+            ? IndexNames.Garbage(now + LongestDelay, parts[2])
+            : Encoding.UTF8.GetBytes("d:" + parts[2]);
+        var note = new DataNote(shard, key, value, name);
         PoolResult result = await note.ClaimAsync(index, cancellation);
         if (result.Code == ResultCode.GuardFailed)
         {
@@ -367,7 +386,7 @@ internal sealed partial class GarbageCollector(
         }
 
         result.ThrowUnlessOk(shard);
-        return note.Claimed;
+        return isPutOff ? null : note.Claimed;
     }
 
     private async ValueTask<long> RemoveDataAsync(

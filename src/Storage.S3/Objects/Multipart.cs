@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using System.Text;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -549,7 +550,7 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
     // Without a retention of its own the object gets the bucket's default (KeyHistory.Put).
     private Retention? OwnRetentionOf(UploadRecord record) =>
         !record.HasDefaultRetention
-        && record.Retention?.UntilUnixMilliseconds > time.GetUtcNow().ToUnixTimeMilliseconds()
+        && record.Retention?.UntilUnixMilliseconds > time.GetEarliestTime().ToUnixTimeMilliseconds()
             ? record.Retention
             : null;
 

@@ -150,7 +150,7 @@ internal sealed class ObjectChanges(BucketIndex index, S3Options options, TimePr
 
             if (version is not null || !keepsVersions)
             {
-                ObjectLock.ExpectRemovable(there!.Entry, bypass, time.GetUtcNow());
+                ObjectLock.ExpectRemovable(there!.Entry, bypass, time);
             }
 
             KeyChange change = version is null ? history.Delete(owner, time.GetUtcNow()) : history.Remove(there!);

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Xml.Linq;
+using Storage.Cluster;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -32,6 +33,7 @@ internal static class ObjectLock
     private const string Governance = "GOVERNANCE";
     private const string Compliance = "COMPLIANCE";
     private const string On = "ON";
+    private const string Protected = "Access Denied because object protected by object lock.";
     private static readonly XmlShape s_retention = XmlShape.Of(
         "Retention { Mode?=GOVERNANCE|COMPLIANCE RetainUntilDate?=time }"
     );
@@ -156,7 +158,7 @@ internal static class ObjectLock
                 {
                     LegalHold = S3Xml.Child(wanted, "Status"),
                 }
-                : WithRetention(entry, wanted, Bypasses(call.Access, bucket, entry), time.GetUtcNow());
+                : WithRetention(entry, wanted, Bypasses(call.Access, bucket, entry), time.Judge());
         }
 
         await changes.RewriteAsync(bucket, key, VersionId.Checked(call.Version), Change, call.Cancellation);
@@ -197,18 +199,16 @@ internal static class ObjectLock
 
     /// <summary>Checks that a version may be removed.</summary>
     /// <exception cref="S3Exception">It is locked.</exception>
-    internal static void ExpectRemovable(ObjectEntry entry, bool bypass, DateTimeOffset now)
+    internal static void ExpectRemovable(ObjectEntry entry, bool bypass, TimeProvider time)
     {
-        if (
-            entry.LegalHold == On
-            || (
-                entry.Retention is { } retention
-                && IsActive(retention, now)
-                && !(bypass && retention.Mode == Governance)
-            )
-        )
+        if (entry.LegalHold == On)
         {
-            throw new S3Exception(S3Error.AccessDenied, "Access Denied because object protected by object lock.");
+            throw new S3Exception(S3Error.AccessDenied, Protected);
+        }
+
+        if (entry.Retention is { } retention && !(bypass && retention.Mode == Governance))
+        {
+            ExpectEnded(retention, time.Judge());
         }
     }
 
@@ -242,8 +242,18 @@ internal static class ObjectLock
 
     private static S3Exception InvalidState(string message) => new(new S3Error("InvalidBucketState", 409, message));
 
-    private static bool IsActive(Retention retention, DateTimeOffset now) =>
-        retention.UntilUnixMilliseconds > now.ToUnixTimeMilliseconds();
+    private static void ExpectEnded(Retention retention, TimeVerdict time)
+    {
+        if (retention.UntilUnixMilliseconds > time.Now.ToUnixTimeMilliseconds())
+        {
+            throw new S3Exception(S3Error.AccessDenied, Protected);
+        }
+
+        if (time.Doubt is { } doubt)
+        {
+            throw new S3Exception(S3Error.AccessDenied, $"{Protected} No retention ends now, because {doubt}.");
+        }
+    }
 
     private static void ExpectEnabled(BucketRecord bucket)
     {
@@ -278,7 +288,7 @@ internal static class ObjectLock
     private static string Normalized(string date) =>
         Conditions.Date(date) is { } time ? S3Xml.Time(time.ToUnixTimeMilliseconds()) : "";
 
-    private static ObjectEntry WithRetention(ObjectEntry entry, XElement document, bool bypass, DateTimeOffset now)
+    private static ObjectEntry WithRetention(ObjectEntry entry, XElement document, bool bypass, TimeVerdict time)
     {
         string? mode = S3Xml.Child(document, "Mode");
         string? until = S3Xml.Child(document, "RetainUntilDate");
@@ -287,13 +297,13 @@ internal static class ObjectLock
             throw new S3Exception(S3Error.MalformedXml);
         }
 
-        Retention? wanted = mode is null ? null : new Retention(mode, Future(Conditions.Date(until!)!.Value, now));
-        if (entry.Retention is { } old && IsActive(old, now))
+        Retention? wanted = mode is null ? null : new Retention(mode, Future(Conditions.Date(until!)!.Value, time.Now));
+        if (entry.Retention is { } old)
         {
             bool prolongs = wanted?.Mode == old.Mode && wanted.UntilUnixMilliseconds >= old.UntilUnixMilliseconds;
             if (!prolongs && !(bypass && old.Mode == Governance))
             {
-                throw new S3Exception(S3Error.AccessDenied, "Access Denied because object protected by object lock.");
+                ExpectEnded(old, time);
             }
         }
 

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -278,7 +279,7 @@ internal sealed class LocalReplicas(
         List<string> refused
     )
     {
-        Retention? retention = ReplicaLocks.Stronger(copy.Retention, entry.Retention, time.GetUtcNow());
+        Retention? retention = ReplicaLocks.Stronger(copy.Retention, entry.Retention, time.GetEarliestTime());
         ObjectEntry asked = entry with { Encryption = copy.Encryption, Retention = retention };
         var rights = new ReplicaRights(Caller.OwnerOf(source), target, key, asked);
         if (entry.Tags != copy.Tags && May(rights.MayTag(there), "s3:PutObjectTagging"))

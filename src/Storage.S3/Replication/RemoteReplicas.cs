@@ -1,5 +1,6 @@
 using System.Net.Http.Headers;
 using System.Xml.Linq;
+using Storage.Cluster;
 using Storage.S3.Backend;
 using Storage.S3.Encryption;
 using Storage.S3.Objects;
@@ -161,7 +162,7 @@ internal sealed class RemoteReplicas(RemoteStores stores, ObjectData data, Clust
         // Stores refuse a retention that has ended, and any word of a lock in a bucket without object lock.
         ObjectEntry locks = entry with
         {
-            Retention = ReplicaLocks.Stronger(null, entry.Retention, time.GetUtcNow()),
+            Retention = ReplicaLocks.Stronger(null, entry.Retention, time.GetEarliestTime()),
             LegalHold = entry.LegalHold == ReplicaLocks.On ? ReplicaLocks.On : null,
         };
         (string, string)[] headers =
@@ -187,7 +188,7 @@ internal sealed class RemoteReplicas(RemoteStores stores, ObjectData data, Clust
     )
     {
         Retention? there = copy.Retention;
-        if (ReplicaLocks.Stronger(there, entry.Retention, time.GetUtcNow()) is { } wanted && wanted != there)
+        if (ReplicaLocks.Stronger(there, entry.Retention, time.GetEarliestTime()) is { } wanted && wanted != there)
         {
             // A change of the mode, also to the stricter one, counts as a bypass.
             (string, string)[] bypass =

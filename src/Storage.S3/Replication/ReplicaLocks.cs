@@ -18,7 +18,7 @@ internal static class ReplicaLocks
     /// nothing.</summary>
     /// <param name="there">What the copy has, or null.</param>
     /// <param name="wanted">What the version has at the source, or null.</param>
-    /// <param name="now">The time.</param>
+    /// <param name="now">The earliest time that it may be.</param>
     /// <returns>Equal to <paramref name="there"/> if nothing has to change.</returns>
     internal static Retention? Stronger(Retention? there, Retention? wanted, DateTimeOffset now) =>
         !IsActive(wanted, now) ? there

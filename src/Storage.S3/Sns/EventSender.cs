@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
+using Storage.Cluster;
 using Storage.Invariants;
 using Storage.Reactor;
 using Storage.S3.Backend;
@@ -169,7 +170,10 @@ internal sealed partial class EventSender(
                 Topic? found = TopicArn.Read(topic) is { } arn
                     ? await topics.FindAsync(arn.Account, arn.Name, cancellation)
                     : null;
-                QueuedEvent[] lost = [.. page.Where(one => found is null || one.Time + s_life < time.GetUtcNow())];
+                QueuedEvent[] lost =
+                [
+                    .. page.Where(one => found is null || time.Judge().HasReached(one.Time + s_life)),
+                ];
                 if (lost.Length > 0)
                 {
                     await queue.RemoveAsync(lost, cancellation);

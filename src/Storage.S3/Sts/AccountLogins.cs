@@ -31,7 +31,7 @@ public sealed record LeasedKeys(string AccessKey, string SecretKey, string Sessi
 /// <param name="time">The clock.</param>
 public sealed class AccountLogins(IObjectClient client, S3Options options, TimeProvider time)
 {
-    private readonly IamService _iam = new(client, options, time);
+    private readonly IamService _iam = new(client, options, client.TimeOn(time));
     private readonly Pool _index = Pool.OfIndex(client, options, time);
 
     /// <summary>Checks a key as a gateway does, so the answer may be 10 seconds old.</summary>
@@ -85,7 +85,7 @@ public sealed class AccountLogins(IObjectClient client, S3Options options, TimeP
             );
         }
 
-        DateTimeOffset now = time.GetUtcNow();
+        DateTimeOffset now = _index.Time.GetUtcNow();
         string accessKey = SessionGrant.NewAccessKey();
         var grant = new SessionGrant
         {

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Microsoft.IdentityModel.JsonWebTokens;
 using Microsoft.IdentityModel.Tokens;
+using Storage.Cluster;
 using Storage.S3.Iam;
 
 namespace Storage.S3.Sts;
@@ -51,7 +52,7 @@ internal sealed class WebTokens(IdentityProviders providers, AllowedAddresses al
             ?? throw Invalid("its issuer is no OpenID Connect provider of the role's account");
         IList<SecurityKey> keys = await KeysOf(provider.Url, token.Kid).WaitAsync(cancellation);
         string[] audiences = provider.Clients.Length > 0 ? provider.Clients : [.. token.Audiences];
-        DateTime now = time.GetUtcNow().UtcDateTime;
+        DateTime now = time.GetCheckedWallTime().UtcDateTime;
         TokenValidationResult result = await new JsonWebTokenHandler().ValidateTokenAsync(
             token,
             WebTokenRules.For(provider.Url, audiences, keys, now)

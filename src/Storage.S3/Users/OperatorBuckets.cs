@@ -45,14 +45,15 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
 
     private static readonly S3Options s_options = new() { MemoryBytes = 32 << 20 };
 
-    private readonly OwnerRequests _requests = NewRequests(client, time, logger);
+    private readonly OwnerRequests _requests = NewRequests(client, client.TimeOn(time), logger);
     private readonly Pool _index = Pool.OfIndex(client, s_options, time).For(DataUsage.Background);
 
     /// <summary>The users of S3.</summary>
     public UserStore Users { get; } = new(client, s_options, time);
 
     /// <summary>Changes versioning, policies and lifecycle rules.</summary>
-    public OperatorSettings Settings => field ??= new(_requests, new IamService(client, s_options, time).Callers);
+    public OperatorSettings Settings =>
+        field ??= new(_requests, new IamService(client, s_options, _index.Time).Callers);
 
     /// <summary>The pool of users and indexes; null if the cluster has no S3.</summary>
     public long? IndexPool => client.Map?.FindPool(s_options.IndexPool)?.Id;
@@ -176,7 +177,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     public async Task<CounterCheck> RecountAsync(string name, Action<double>? progress, CancellationToken cancellation)
     {
         BucketRecord bucket = await ReadAsync(name, cancellation);
-        var recount = new BucketRecount(_index, time);
+        var recount = new BucketRecount(_index, _index.Time);
         try
         {
             await _index.ExpectLevelAsync(FormatLevel.BucketCounters, cancellation);
@@ -292,7 +293,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     {
         try
         {
-            await new BucketStore(_index, s_options, time).ChangeAsync(
+            await new BucketStore(_index, s_options, _index.Time).ChangeAsync(
                 await ReadAsync(name, cancellation),
                 settings => BucketPools.With(settings, pool),
                 cancellation

@@ -1,5 +1,6 @@
 using System.Text;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
 
@@ -62,7 +63,9 @@ internal sealed class QuotaLedger(Pool pool, string owner, string entry, TimePro
             DateTimeOffset now = time.GetUtcNow();
             ILookup<bool, QuotaClaim> byLife = before
                 .Claims.Where(one => one.Holder != holder)
-                .ToLookup(one => one.UntilUnixMilliseconds >= now.ToUnixTimeMilliseconds());
+                .ToLookup(one =>
+                    now.IsWithinLease(DateTimeOffset.FromUnixTimeMilliseconds(one.UntilUnixMilliseconds), ClaimLife)
+                );
             var after = new QuotaClaims
             {
                 Settled = before.Settled + used + QuotaAmount.Sum(byLife[false].Select(one => one.Amount)),

@@ -36,7 +36,7 @@ public sealed class S3Admin
     {
         ArgumentNullException.ThrowIfNull(options);
         Pool pool = _pool = Pool.OfIndex(client, options, time);
-        _time = time;
+        _time = time = client.TimeOn(time);
         _users = new UserStore(client, options, time);
         _identities = new IdentityStore(pool, time);
         _buckets = new BucketStore(pool, options, time);

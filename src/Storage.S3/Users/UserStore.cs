@@ -38,7 +38,7 @@ public sealed class UserStore : IUserNames
     public UserStore(IObjectClient client, S3Options options, TimeProvider time)
     {
         _pool = Pool.OfIndex(client, options, time);
-        _time = time;
+        _time = time = client.TimeOn(time);
         _owned = new OwnedBuckets(_pool);
         _identities = new IdentityStore(_pool, time);
     }
@@ -326,7 +326,7 @@ public sealed class UserStore : IUserNames
         KeyRecord key = Json.Read(data, RecordContext.Default.KeyRecord);
         bool old =
             key.CreatedUnixMilliseconds > 0
-            && DateTimeOffset.FromUnixTimeMilliseconds(key.CreatedUnixMilliseconds) + delay < _time.GetUtcNow();
+            && _time.Judge().HasReached(DateTimeOffset.FromUnixTimeMilliseconds(key.CreatedUnixMilliseconds) + delay);
         bool isKnown = key.Identity is { } identity
             ? (await _identities.FindByIdAsync(key.User, IdentityKind.User, identity, cancellation))?.Keys.Contains(
                 accessKey

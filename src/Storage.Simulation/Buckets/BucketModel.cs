@@ -25,6 +25,8 @@ internal sealed class BucketModel
         ),
     ];
 
+    public Vault Vault { get; } = new();
+
     /// <summary>The keys of the buckets' owner; null before there is one.</summary>
     public AccessKeyPair? Credentials { get; set; }
 

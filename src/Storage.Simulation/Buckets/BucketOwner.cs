@@ -1,6 +1,7 @@
 using System.Xml.Linq;
 using Microsoft.Extensions.Logging.Abstractions;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.S3;
 using Storage.S3.Buckets;
 using Storage.S3.Users;
@@ -16,6 +17,7 @@ namespace Storage.Simulation.Buckets;
 internal sealed class BucketOwner(ClientNode node, BucketModel model)
 {
     private const string User = "owner";
+    private const string Bypass = "x-amz-bypass-governance-retention:true";
 
     private readonly IObjectClient _client = node.Client!;
     private readonly TimeProvider _time = node.Loop!.TimeProvider;
@@ -33,7 +35,10 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
         {
             string? locks = bucket == BucketModel.Versioned ? "x-amz-bucket-object-lock-enabled:true" : null;
             (await link.SendAsync("PUT", $"/{bucket}/", header: locks)).ExpectOk();
+            (await link.SendAsync("PUT", $"/{bucket}/?lifecycle", Vault.Lifecycle)).ExpectOk();
         }
+
+        await Vault.MakeAsync(link);
     }
 
     public async Task EndAsync()
@@ -63,6 +68,8 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
             }
         }
 
+        await model.Vault.CheckAsync(link);
+        await RemoveAsync(link, Vault.Bucket);
         await CollectAsync();
         await Users.RemoveAsync(User, default);
 
@@ -101,7 +108,7 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
         {
             string path = $"/{bucket}/{S3Answer.TextOf(entry, "Key")}";
             string version = "versionId=" + S3Answer.TextOf(entry, "VersionId");
-            if (!(await link.SendAsync("DELETE", $"{path}?{version}")).Expect(403).IsOk)
+            if (!(await link.SendAsync("DELETE", $"{path}?{version}", header: Bypass)).Expect(403).IsOk)
             {
                 byte[] off = "<LegalHold><Status>OFF</Status></LegalHold>"u8.ToArray();
                 (await link.SendAsync("PUT", $"{path}?legal-hold&{version}", off)).ExpectOk();
@@ -116,10 +123,11 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
         for (int round = 0; round < 4; round++)
         {
             _ahead += TimeSpan.FromDays(14);
+            var later = new LaterClock(_time, _ahead);
             await new S3Gateway(
                 _client,
                 options,
-                new LaterClock(_time, _ahead),
+                new ClusterClock(later, () => new TimeReading(TimeState.Agreed, later.GetUtcNow())),
                 NullLogger.Instance
             ).CollectGarbageOnceAsync(default);
         }

@@ -9,7 +9,8 @@ using Storage.Simulation.Workloads;
 namespace Storage.Simulation.Buckets;
 
 /// <summary>Clients of one S3 gateway, who use the same keys as those of the others, and now and then hang up in the
-/// middle of a request. Beside them the gateway collects garbage, and reshards and counts indexes.</summary>
+/// middle of a request. Beside them the gateway collects garbage, reshards and counts indexes, and carries
+/// out lifecycle rules by which nothing is due.</summary>
 internal sealed class BucketWorkload : Workload
 {
     private static readonly TimeSpan s_thinking = TimeSpan.FromMilliseconds(200);
@@ -17,6 +18,7 @@ internal sealed class BucketWorkload : Workload
     private readonly S3Gateway _gateway;
     private readonly IndexAudit _audit;
     private readonly BucketModel _model;
+    private readonly GatewayLink _link;
     private readonly BucketClient _client;
     private readonly Coverage _coverage;
 
@@ -31,11 +33,8 @@ internal sealed class BucketWorkload : Workload
         : base(loop, random)
     {
         (_gateway, _audit, _model, _coverage) = (gateway, audit, model, coverage);
-        _client = new BucketClient(
-            new GatewayLink(gateway, model.Credentials!, loop.TimeProvider, Patience),
-            model,
-            coverage
-        );
+        _link = new GatewayLink(gateway, model.Credentials!, loop.TimeProvider, Patience);
+        _client = new BucketClient(_link, model, coverage);
     }
 
     protected override int Lanes => 3;
@@ -71,7 +70,9 @@ internal sealed class BucketWorkload : Workload
                 < 62 when versions.Length > 0 => _client.RemoveVersionAsync(key, Draws.GetItems(versions, 1)[0]),
                 < 70 when versions.Length > 0 => _client.GetVersionAsync(key, Draws.GetItems(versions, 1)[0]),
                 < 78 when isVersioned => _client.ListVersionsAsync(),
-                < 92 => _client.GetAsync(key),
+                < 88 => _client.GetAsync(key),
+                < 90 => _model.Vault.StepAsync(_link, Draws, _coverage),
+                < 92 => _gateway.RunLifecycleOnceAsync(default).AsTask(),
                 < 97 => _client.ListAsync(key.Bucket),
                 < 98 => RecountAsync(key.Bucket),
                 _ => CollectAsync(),

@@ -183,7 +183,7 @@ internal sealed class SimulatedCluster
     /// another's.</summary>
     public Random NextRandom() => new(_random.Next());
 
-    /// <summary>Draws a machine's clocks. Wall clocks differ, and nothing but what people see may depend on them;
+    /// <summary>Draws a machine's clocks. Wall clocks differ by up to a minute;
     /// running clocks begin anywhere and run nearly alike.</summary>
     public Processes.MachineClock DrawClock() =>
         new(
@@ -345,6 +345,8 @@ internal sealed class SimulatedCluster
         {
             client.CheckInvariants();
         }
+
+        ClockWatch.Check(this);
 
         Downs.CheckLives();
         _monitorWatch.Check();

@@ -50,6 +50,9 @@ internal sealed partial class FaultDriver
         _forgetful = new ForgetfulDisks(cluster, _budget, After, CountAsDestroyed);
     }
 
+    /// <summary>The faults of wall clocks, which <see cref="HealAll"/> does not end.</summary>
+    public ClockFaults Clocks => field ??= new(_cluster, _clients);
+
     /// <summary>Schedules a plan, from now on.</summary>
     public void Start(FaultPlan plan)
     {
@@ -383,15 +386,10 @@ internal sealed partial class FaultDriver
                 After(fault.Duration, () => drifting.Clock.Rate = 1);
                 break;
             case FaultKind.ClockJump:
-                SimulatedNode jumping = Any(fault.Targets[1]);
-                var jump = TimeSpan.FromSeconds((fault.Targets[2] % 7200) - 3600);
-                Note(
-                    string.Create(
-                        CultureInfo.InvariantCulture,
-                        $"{jumping.Name}'s wall clock jumps by {jump.TotalSeconds} s"
-                    )
-                );
-                jumping.Clock.WallSkew += jump;
+                Clocks.Jump(Any(fault.Targets[1]), TimeSpan.FromSeconds((fault.Targets[2] % 7200) - 3600));
+                break;
+            case FaultKind.ClockStep or FaultKind.ClockLeap:
+                done = Clocks.Inject(fault, After);
                 break;
             case FaultKind.Reweight:
                 // With as many OSDs as copies each is needed at its full weight.

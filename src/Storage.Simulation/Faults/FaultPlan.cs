@@ -71,8 +71,14 @@ public enum FaultKind
     /// (<c>OsdOptions.LargestClockDrift</c>).</summary>
     ClockDrift,
 
-    /// <summary>A machine's wall clock jumps.</summary>
+    /// <summary>A machine's wall clock jumps by up to an hour.</summary>
     ClockJump,
+
+    /// <summary>A machine's wall clock is days ahead or behind for a while.</summary>
+    ClockStep,
+
+    /// <summary>The wall clocks of all machines are days ahead or behind for a while.</summary>
+    ClockLeap,
 
     /// <summary>A disk takes many times as long as usual.</summary>
     SlowDisk,
@@ -263,7 +269,7 @@ public sealed record FaultPlan(IReadOnlyList<Fault> Faults)
                 FaultKind.Silence => 1 + Exponential.Draw(random, 3),
                 FaultKind.Reweight => 2 + Exponential.Draw(random, 8),
                 FaultKind.Flag => 1 + Exponential.Draw(random, 6),
-                FaultKind.ClockDrift => 3 + Exponential.Draw(random, 10),
+                FaultKind.ClockDrift or FaultKind.ClockStep or FaultKind.ClockLeap => 3 + Exponential.Draw(random, 10),
                 FaultKind.SlowDisk or FaultKind.FullDisk => 1 + Exponential.Draw(random, 4),
                 _ => Exponential.Draw(random, 2),
             };

@@ -106,7 +106,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
         for (int left = Draws.Next(8); left > 0; left--)
         {
             state = await _guest.ChangeAsync(site.Steady.Volumes, state, Draws);
-            site.Seen.Add((Loop.TimeProvider.GetUtcNow(), state));
+            site.Seen.Add((NowAt(site), state));
         }
     }
 
@@ -122,9 +122,15 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
             "nobody used force, and both sites are primary"
         );
         await ExpectKeptAsync(site, DateTimeOffset.MaxValue, state);
-        site.Seen.Add((Loop.TimeProvider.GetUtcNow(), state));
+        site.Seen.Add((NowAt(site), state));
         return state;
     }
+
+    private DateTimeOffset NowAt(SimulatedSite site) => WithoutSteps(site.Steady.Time.GetUtcNow());
+
+    // Clocks are stepped by whole days, and a run is far shorter. So the model can order dates by when they were read.
+    private DateTimeOffset WithoutSteps(DateTimeOffset time) =>
+        time.AddDays(Math.Round((node.Cluster.Loop.TimeProvider.GetUtcNow() - time).TotalDays));
 
     // What a site had at some time is in a state, or in a snapshot that a resync has kept.
     private async Task ExpectKeptAsync(SimulatedSite site, DateTimeOffset time, GuestState state)
@@ -159,7 +165,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
 
     private async Task PromoteAsync(SimulatedSite site, bool force)
     {
-        DateTimeOffset began = Loop.TimeProvider.GetUtcNow();
+        DateTimeOffset began = NowAt(site);
         Moment? shown = null;
         if (
             await site.TryAsync(force ? "promote_forced" : "promote", async admin =>
@@ -168,7 +174,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
         )
         {
             GuestState state = await LookAsync(site);
-            await ExpectKeptAsync(_sites.Single(taker => taker.Fsid == shown!.Site), shown!.Taken, state);
+            await ExpectKeptAsync(_sites.Single(taker => taker.Fsid == shown!.Site), WithoutSteps(shown!.Taken), state);
             await (force ? Task.CompletedTask : ExpectKeptAsync(site.Other, began, state));
         }
     }
@@ -196,7 +202,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
         await InsistAsync(away, "resync", admin => admin.ResyncAsync(Group));
         await WriteAsync(home);
         await UntilAsync("the copy catches up", async () =>
-            (await RecordOfAsync(away))!.Newest?.Taken > home.Seen[^1].At
+            (await RecordOfAsync(away))!.Newest is { } newest && WithoutSteps(newest.Taken) > home.Seen[^1].At
         );
         await InsistAsync(away, "disable", admin => admin.DisableAsync(Group, force: true));
         GuestState copy = await _guest.ReadAsync(away.Steady.Volumes);

@@ -22,6 +22,11 @@ internal static class NamedScenarios
             MonitorChangeShare = 0,
             SnapshotShare = 0.5,
             Duration = TimeSpan.FromSeconds(5),
+            Faults = new SortedDictionary<FaultKind, double>(Mixed.ToDictionary())
+            {
+                [FaultKind.ClockStep] = 25,
+                [FaultKind.ClockLeap] = 12,
+            },
         },
         new Scenario
         {
@@ -197,6 +202,8 @@ internal static class NamedScenarios
             Duration = TimeSpan.FromSeconds(90),
             FaultInterval = TimeSpan.FromSeconds(10),
             Faults = Mix(
+                (FaultKind.ClockStep, 3),
+                (FaultKind.ClockLeap, 1),
                 (FaultKind.Pause, 1),
                 (FaultKind.CrashOsd, 3),
                 (FaultKind.CrashLeader, 1),
@@ -277,6 +284,8 @@ internal static class NamedScenarios
             FaultInterval = TimeSpan.FromSeconds(4),
             FaultLength = 0.3,
             Faults = Mix(
+                (FaultKind.ClockStep, 2),
+                (FaultKind.ClockLeap, 1),
                 (FaultKind.CrashOsd, 2),
                 (FaultKind.Pause, 1),
                 (FaultKind.BreakConnections, 3),
@@ -296,6 +305,8 @@ internal static class NamedScenarios
             Duration = TimeSpan.FromSeconds(20),
             FaultInterval = TimeSpan.FromSeconds(2),
             Faults = Mix(
+                (FaultKind.ClockStep, 5),
+                (FaultKind.ClockLeap, 1.5),
                 (FaultKind.CrashClient, 5),
                 (FaultKind.Pause, 3),
                 (FaultKind.CrashOsd, 2),
@@ -552,6 +563,8 @@ internal static class NamedScenarios
         {
             Name = "clocks",
             Faults = Mix(
+                (FaultKind.ClockStep, 3),
+                (FaultKind.ClockLeap, 1),
                 (FaultKind.ClockDrift, 5),
                 (FaultKind.ClockJump, 1),
                 (FaultKind.Partition, 3),

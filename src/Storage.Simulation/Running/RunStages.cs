@@ -113,6 +113,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
 
         // Clients go on for a while on the healed cluster, then end.
         clock.RunFor(cluster.Scenario.HealedDuration);
+        driver.Clocks.End(clock);
         foreach (ClientNode client in clients)
         {
             client.Stop();

@@ -295,6 +295,9 @@ public sealed class VolumeGroups(VolumeStore store)
             }
 
             await RemovePartsAsync(name, snapshot, cancellation);
+
+            // Two calls for one snapshot take each other's attempt for an interrupted one, until one of them is late.
+            await Task.Delay(TimeSpan.FromMilliseconds(store.Random.Next(50 << attempt)), store.Time, cancellation);
             if (attempt >= GatheringAttempts)
             {
                 throw new VolumeException(

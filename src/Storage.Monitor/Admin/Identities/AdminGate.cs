@@ -37,7 +37,7 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
         }
 
         // Who was away for long gets a new certificate, as long as the map has its key.
-        if (request.Method is not ("AuthRenew" or "Ready") && peer?.JudgeTime(time.GetUtcNow()) is { } ended)
+        if (request.Method is not ("AuthRenew" or "Ready") && peer?.JudgeTime(time.GetCheckedWallTime()) is { } ended)
         {
             daemon.LoginRefused?.Invoke(peer.Principal.Name, request.From ?? "", ended);
             throw new RefusedException(RefusalReason.NotPermitted, ended);

@@ -23,7 +23,8 @@ internal sealed class ScrubSchedule(IGroupEnvironment host, GroupState state)
         long length = (long)interval.TotalMilliseconds;
         if (length <= 0 || last > now)
         {
-            return false;
+            // A date that a wrong clock has put far into the future must not keep the PG from being scrubbed.
+            return length > 0 && last - now > ClusterClock.Tolerance.TotalMilliseconds;
         }
 
         uint mixed = ((uint)state.Id.Pool * 0x9E3779B1u) ^ (state.Id.Seed * 0x85EBCA77u);
