@@ -57,19 +57,14 @@ internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
     /// <summary>Waits for some runs after the last write, removes the schedule, and compares its snapshots.</summary>
     public async Task CheckAsync(Coverage coverage)
     {
-        Schedule schedule = await AwaitRunAsync(Times.Text(_writes[^1]));
-        for (int runs = 1; runs < Kept; runs++)
-        {
-            schedule = await AwaitRunAsync(schedule.LastRun);
-        }
-
+        (Schedule schedule, DateTimeOffset horizon) = await AwaitRunsAsync();
         await User.Schedules.RemoveAsync(new() { Schedule = ScheduleName }, Caller.Self, default);
         await processes.EndAsync();
 
         // A run that had begun before the removal may have added one more. Those from the future stay besides.
         IReadOnlyList<VolumeSnapshot> all =
         [
-            .. (await User.Context.Store.ListSnapshotsAsync(Name)).Where(one => !IsAhead(Times.Text(DueOf(one.Name)))),
+            .. (await User.Context.Store.ListSnapshotsAsync(Name)).Where(one => DueOf(one.Name) <= horizon),
         ];
         string[] names = [.. all.Where(one => one.State == SnapshotState.Ready).Select(one => one.Name)];
         if (names is not [UsersOwn, ..] || !names.Contains(schedule.LastSnapshot) || all.Count > Kept + 2)
@@ -120,21 +115,27 @@ internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
         await running;
     }
 
-    // A run that was due after a time and not in the future, and has had no trouble.
-    private async Task<Schedule> AwaitRunAsync(string after)
+    // Waits for enough runs without trouble to replace all that the schedule keeps. A run during a leap of all clocks
+    // lies in the future once the leap is undone, and then counts no more. Returns where the future begins.
+    private async Task<(Schedule Last, DateTimeOffset Horizon)> AwaitRunsAsync()
     {
+        var runs = new HashSet<string>();
+        string before = (await PollAsync()).LastRun;
         while (true)
         {
             Schedule schedule = await PollAsync();
-            if (string.CompareOrdinal(schedule.LastRun, after) > 0 && !IsAhead(schedule.LastRun) && !schedule.HasError)
+            DateTimeOffset horizon = User.Context.Time.GetUtcNow() + ClusterClock.Tolerance;
+            if (schedule.LastRun != before && !schedule.HasError)
             {
-                return schedule;
+                runs.Add(schedule.LastRun);
+                runs.RemoveWhere(run => string.CompareOrdinal(run, Times.Text(horizon)) > 0);
+                if (runs.Count >= Kept && runs.Contains(schedule.LastRun))
+                {
+                    return (schedule, horizon);
+                }
             }
         }
     }
-
-    private bool IsAhead(string time) =>
-        string.CompareOrdinal(time, Times.Text(User.Context.Time.GetUtcNow() + ClusterClock.Tolerance)) > 0;
 
     private async Task<Schedule> PollAsync()
     {

@@ -77,6 +77,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
         while (!IsStopped)
         {
             await PauseAsync(TimeSpan.FromSeconds(0.3));
+            await ExpectHonestAgeAsync(site);
             site.CutUntil = Draws.Next(50) == 0 ? Loop.TrueNow + TimeSpan.FromSeconds(Draws.Next(5)) : site.CutUntil;
             await (
                 ((await RecordOfAsync(site))?.Role, Draws.Next(20)) switch
@@ -91,6 +92,19 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
                     _ => Task.CompletedTask,
                 }
             );
+        }
+    }
+
+    // A copy that was dated during a leap of all clocks may be of any age once the leap is undone.
+    private async Task ExpectHonestAgeAsync(SimulatedSite site)
+    {
+        if (
+            await RecordOfAsync(site) is { } own
+            && new MirrorStatus(own, null, site.Steady.Time.GetUtcNow()) is { Age.TotalDays: < -1 or > 1 } status
+        )
+        {
+            Expect(status.IsLate, $"{site.Name} takes a copy for fresh that is {status.Age} old");
+            node.Cluster.Coverage.Count("mirror.copy_misdated");
         }
     }
 
