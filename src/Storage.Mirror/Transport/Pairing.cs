@@ -73,7 +73,7 @@ public sealed class Pairing(MirrorSite site, CancellationToken cancellation)
 
     // One that a wrong clock has dated ahead must not stay open for years.
     private bool IsOpen(Invitation invitation) =>
-        invitation.Ends - site.Time.GetUtcNow() is { Ticks: > 0, TotalDays: < 2 };
+        site.Time.GetUtcNow().IsWithinLease(invitation.Ends, TimeSpan.FromDays(1));
 
     /// <summary>Takes in who shows a token.</summary>
     internal async Task AcceptAsync(string hash, Func<Task<MirrorPeer>> read)
