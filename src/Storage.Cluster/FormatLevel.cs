@@ -192,6 +192,10 @@ public static class FormatLevel
     /// stale.</summary>
     public const byte SecondPlaces = NamedLosses;
 
+    /// <summary>Copies of a PG note which writes were acknowledged, and a PG takes those back that its other disks have
+    /// forgotten. Older OSDs could not read these records.</summary>
+    public const byte ForgottenWrites = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

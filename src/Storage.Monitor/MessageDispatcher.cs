@@ -162,6 +162,7 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
             or MessageType.OsdAlive
             or MessageType.PgTempRequest
             or MessageType.OsdStatistics
+            or MessageType.OsdWarning
             or MessageType.OsdStopping when session.Peer.Kind == EntityKind.Osd:
                 parts.Reports.Submit(
                     new MonitorForward(session.Peer, session.Principal, type, body.ToArray()),

@@ -77,6 +77,10 @@ public sealed record OsdOptions
     /// lacks; whoever lacks more is filled first, while the others serve.</summary>
     public ulong LargestLag { get; init; } = 100;
 
+    /// <summary>How long a PG whose present members have all restarted waits for the absent ones. Those may be dead
+    /// for good, and disks that show no damage have very likely kept their writes.</summary>
+    public TimeSpan WitnessPatience { get; init; } = TimeSpan.FromSeconds(45);
+
     /// <summary>Operation ids kept per PG beyond the log, to recognise late retries.</summary>
     public int DuplicateEntries { get; init; } = 2000;
 

@@ -70,6 +70,21 @@ public enum RarePath
     /// <summary>A copy outside a clean PG was removed.</summary>
     StrayRemoved,
 
+    /// <summary>A PG took objects back from a copy that had acknowledged writes which it had forgotten.</summary>
+    ForgottenWritesAdopted,
+
+    /// <summary>It could not, because it had changed the objects again, and named them.</summary>
+    ForgottenWritesNamed,
+
+    /// <summary>The copy with those writes was no member, and the PG began a new interval for it.</summary>
+    KeeperWasStray,
+
+    /// <summary>The objects were too many for one interval.</summary>
+    AdoptionContinued,
+
+    /// <summary>Writes were undone on the word of restarted OSDs alone.</summary>
+    DoubtfulWritesUndone,
+
     /// <summary>An operation waited because fewer than min_size members were there.</summary>
     WaitedForMinSize,
 

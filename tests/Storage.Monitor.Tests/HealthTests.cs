@@ -86,6 +86,7 @@ public sealed class HealthTests
             { "PG_BACKFILL_FULL", "is active+backfill_toofull, acting" },
             { "PG_RECOVERY_FULL", "is active+recovery_toofull, acting" },
             { "OBJECT_UNFOUND", "pg 1.0: 2 unfound" },
+            { "OBJECT_OUTDATED", "pg 1.0: 2 outdated" },
             { "PG_LOG_LOST", "pg 1.0 has an older copy" },
             { "DATA_LOST", "pg 1.0: 3 with lost bytes" },
             { "POOL_FULL", "pool 'p' holds 4000 bytes in 40 objects of 40" },
@@ -657,6 +658,9 @@ public sealed class HealthTests
             case "OBJECT_UNFOUND":
                 Report("active+recovery_unfound", unfound: 2);
                 break;
+            case "OBJECT_OUTDATED":
+                Report("active+clean", outdated: 2);
+                break;
             case "PG_LOG_LOST":
                 Report("active+clean", log: new LostLog(new Epoch(5), LostLogStage.Undecided));
                 break;
@@ -714,7 +718,14 @@ public sealed class HealthTests
             _core.Now
         );
 
-    private void Report(string state, long unfound = 0, long scrubErrors = 0, long lost = 0, LostLog log = default)
+    private void Report(
+        string state,
+        long unfound = 0,
+        long scrubErrors = 0,
+        long lost = 0,
+        LostLog log = default,
+        long outdated = 0
+    )
     {
         foreach (Storage.Cluster.OsdInfo osd in _core.Map.Osds.Where(osd => osd.IsUp))
         {
@@ -741,6 +752,7 @@ public sealed class HealthTests
                     {
                         LostObjects = lost,
                         LostLog = log,
+                        OutdatedObjects = outdated,
                     }),
             ];
             _core.Statistics(osd.Id.Value, 10, groups);

@@ -40,7 +40,7 @@ public sealed class BackgroundSplitTests
         (OsdCluster cluster, SnapshotKit snapshots, ulong snapshot) = Fill(osds: 3, pause: 0.1);
         cluster.Split(4);
         cluster.RunUntil(() => cluster.Daemon(0).Groups.Count == 4, "the split");
-        cluster.RunFor(3); // a restart begins a sweep anew
+        cluster.RunFor(2.8); // a restart begins a sweep anew
         int crashes = 0;
         for (int left = CountMisplaced(cluster, cluster.Store(0)); left > 0; crashes++)
         {

@@ -40,6 +40,7 @@ public sealed class LostWriteTests
     [Theory]
     [InlineData("2", 1, false)]
     [InlineData("2", 1, true)]
+    [InlineData("3", 2, false)]
     [InlineData("2+1", 2, false)]
     [InlineData("2+1", 2, true)]
     [InlineData("4+2", 4, false)]
@@ -58,9 +59,20 @@ public sealed class LostWriteTests
         StartAndAssertKept(_members[early..]);
     }
 
+    [Fact]
+    public void TwoShortLogsWaitForAMemberThatDoesNotKnowOfTheAcknowledgement()
+    {
+        WriteAndCutPower("3");
+        Array.ForEach(_members[..2], osd => Forget(osd));
+        MarkDown(_members[2..]);
+        Array.ForEach(_members[..2], _cluster.Start);
+        _cluster.RunFor(40);
+        StartAndAssertKept(_members[2..]);
+    }
+
     [Theory]
     [InlineData("2", 1, 50)]
-    [InlineData("3", 2, 10)]
+    [InlineData("3", 2, 50)]
     [InlineData("2+1", 2, 10)]
     public void SoundDisksGoOnWithoutAMemberThatStaysAway(string redundancy, int left, int seconds)
     {

@@ -655,8 +655,16 @@ public sealed class PeeringTests
 
     private static string? Text(byte[]? data) => data is null ? null : Encoding.UTF8.GetString(data);
 
+    // Restarted members do not wait for absent ones here, because that wait would outlast every lease.
     private static OsdCluster Calm() =>
-        new(3, configure: options => options with { ScrubInterval = TimeSpan.Zero, DeepScrubInterval = TimeSpan.Zero });
+        new(3, configure: options =>
+            options with
+            {
+                ScrubInterval = TimeSpan.Zero,
+                DeepScrubInterval = TimeSpan.Zero,
+                WitnessPatience = TimeSpan.Zero,
+            }
+        );
 
     private static async Task<ResultCode> RunAsync(
         ObjectClient client,

@@ -35,4 +35,23 @@ public sealed class AmnesiaSimulationTests
         Assert.All(kinds, kind => Assert.Contains($"fault.{kind}", result.Coverage.Keys));
         Assert.Equal(result.TraceHash, new SimulationRun(1, scenario).Execute().TraceHash);
     }
+
+    [Theory]
+    [Trait("Length", "long")]
+    [InlineData("amnesia")]
+    [InlineData("shard-amnesia")]
+    public void WhatTwoOldDisksForgetIsKeptOrNamed(string mix)
+    {
+        Scenario scenario = Scenario.Load(mix) with { Plan = new FaultPlan([]), OldDisksShare = 1 };
+        var seen = new Tracing.Coverage();
+        string[] wanted = ["osd.forgotten_writes_adopted", "old_disks.served", "old_disks.kept", "old_disks.named"];
+        for (ulong seed = 1; seed <= 20 && !wanted.All(seen.Counts.ContainsKey); seed++)
+        {
+            SimulationResult result = new SimulationRun(seed, scenario).Execute();
+            Assert.True(result.Failure is null, result.Failure);
+            seen.Add(result.Coverage);
+        }
+
+        Assert.All(wanted, path => Assert.Contains(path, seen.Counts.Keys));
+    }
 }

@@ -49,7 +49,12 @@ internal static class LossCommands
     {
         foreach (
             Rpc.Admin.HealthCheck check in health.Checks.Where(check =>
-                check.Is(HealthCodes.DataLost, HealthCodes.ObjectUnfound, HealthCodes.PgLogLost)
+                check.Is(
+                    HealthCodes.DataLost,
+                    HealthCodes.ObjectUnfound,
+                    HealthCodes.PgLogLost,
+                    HealthCodes.ObjectOutdated
+                )
                 && check.Detail.Count > 0
             )
         )
@@ -59,7 +64,9 @@ internal static class LossCommands
                     run,
                     losses => losses.ListAsync,
                     "",
-                    check.Is(HealthCodes.DataLost) ? "lost" : "unfound",
+                    check.Is(HealthCodes.DataLost) ? "lost"
+                        : check.Is(HealthCodes.ObjectOutdated) ? "outdated"
+                        : "unfound",
                     cancellation
                 )
             )

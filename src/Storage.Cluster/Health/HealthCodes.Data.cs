@@ -81,6 +81,19 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode ObjectOutdated { get; } =
+        s_data.Error(
+            "OBJECT_OUTDATED",
+            """
+            A PG went on from disks that had forgotten acknowledged writes, and changed some of their objects again
+            before an OSD with those writes returned.
+            """,
+            """
+            These objects can be read, but lack the forgotten writes. `storage lost ls` names them.
+            [Check or restore that data, and accept it](../operate/damaged-data.md#disks-that-come-back-older).
+            """
+        );
+
     public static HealthCode PgLogLost { get; } =
         s_data.Error(
             "PG_LOG_LOST",

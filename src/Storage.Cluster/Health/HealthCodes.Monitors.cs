@@ -78,7 +78,11 @@ public static partial class HealthCodes
             A few OSDs have followed other monitors than the rest, or were left out when the monitors were rebuilt. They
             cannot join.
             """,
-            "Stop them, and [replace their disks](../operate/nodes.md#disks)."
+            """
+            If the monitors and the other OSDs were restored from older copies, only these OSDs have the writes since:
+            see [disks that come back older](../operate/damaged-data.md#disks-that-come-back-older). Otherwise stop
+            them, and [replace their disks](../operate/nodes.md#disks). No PG counts as verified meanwhile.
+            """
         );
 
     public static HealthCode MonTooFew { get; } =

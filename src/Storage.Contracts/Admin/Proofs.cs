@@ -9,6 +9,9 @@ public sealed partial class Proof
     /// start again.</summary>
     public const string HasDamagedFiles = " has damaged files";
 
+    /// <summary><see cref="Unknown"/> of every PG while an OSD of another history is kept out.</summary>
+    public const string Forked = "an OSD that cannot join may have newer writes";
+
     /// <summary><see cref="Unknown"/> of a PG that is clean and has no receipt.</summary>
     public const string NeverCompared = "never compared";
 }

@@ -66,6 +66,9 @@ public enum MessageType : ushort
     /// <summary>OSD → monitor: it stops now and may be marked down at once; body: OSD id (i32), epoch (u32).</summary>
     OsdStopping = 0x115,
 
+    /// <summary>OSD → monitor, from format level 7 on: a line for the cluster's log.</summary>
+    OsdWarning = 0x11D,
+
     /// <summary>Gateway → monitor of <see cref="Cluster.FormatLevel.Gateways"/> or later:
     /// <see cref="Messaging.GatewayReport"/>. It is answered like a <see cref="MonitorPing"/>.</summary>
     GatewayReport = 0x116,

@@ -290,6 +290,10 @@ public sealed record PgStatistics(
     /// <summary>Whether it went on without a part of its log. Stands there too.</summary>
     public LostLog LostLog { get; init; }
 
+    /// <summary>Objects that lack acknowledged writes which its disks had forgotten, and that no operator has accepted
+    /// yet. Stands there too.</summary>
+    public long OutdatedObjects { get; init; }
+
     internal void Encode(WireWriter writer)
     {
         writer.WriteInt64(Group.Pool);
@@ -534,6 +538,10 @@ public sealed record OsdStatistics(
             writer.WriteBoolean(IsUnconverted);
             TierStatistics.EncodeSamples(writer, Tiers);
             Faults.Encode(writer);
+            foreach (PgStatistics group in Groups)
+            {
+                writer.WriteInt64(group.OutdatedObjects);
+            }
         }
     }
 
@@ -641,11 +649,17 @@ public sealed record OsdStatistics(
             ResharingGroups = reader.Remaining > 0 ? reader.ReadTally() : 0,
             IsUnconverted = reader.Remaining > 0 && reader.ReadBoolean(),
         };
-        return read with
+        read = read with
         {
             Tiers = reader.Remaining > 0 ? TierStatistics.WithSamples(read.Tiers, ref reader) : read.Tiers,
             Faults = reader.Remaining > 0 ? StoreFaults.Decode(ref reader) : StoreFaults.None,
         };
+        for (int i = 0; i < groups.Length && reader.Remaining > 0; i++)
+        {
+            groups[i] = groups[i] with { OutdatedObjects = reader.ReadTally() };
+        }
+
+        return read;
     }
 
     private static PgStatistics[] WithLosses(PgStatistics[] groups, ref WireReader reader)

@@ -228,6 +228,16 @@ internal sealed partial class AdminQueries(
                 .Take(request.Limit == 0 ? int.MaxValue : (int)Math.Min(request.Limit, int.MaxValue))
                 .Select(ToProto)
         );
+
+        // The copies that are compared may all be older than those of an OSD that cannot join.
+        if (quorum().Findings.Any(finding => finding.Is(HealthCodes.OsdMapForked)))
+        {
+            foreach (PgInfo pg in reply.Pgs)
+            {
+                pg.Proof.Unknown = Proof.Forked;
+            }
+        }
+
         return reply;
     }
 
@@ -263,7 +273,7 @@ internal sealed partial class AdminQueries(
             info.Degraded = (ulong)report.MissingCopies;
             info.Misplaced = (ulong)report.MisplacedCopies;
             info.Unfound = (ulong)report.UnfoundObjects;
-            info.Lost = (ulong)report.LostObjects;
+            info.Lost = (ulong)(report.LostObjects + report.OutdatedObjects);
             info.MayBeOutdated = report.LostLog.Stage == LostLogStage.Undecided;
             info.AwaitsInventorySince = report.LostLog.AwaitsInventory ? report.LostLog.Before.Value : 0;
             info.Version = report.LastUpdate.ToString();

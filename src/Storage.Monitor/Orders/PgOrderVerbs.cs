@@ -178,6 +178,11 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests,
             );
             long unfound = report?.UnfoundObjects ?? 0;
             RefusedException.ThrowUnless(
+                unfound > 0 || report is not { OutdatedObjects: > 0 },
+                $"objects of pg {group} lack acknowledged writes. With revert they stay as they are, and 'storage lost "
+                    + "ls' no longer names them; confirm (--yes-i-really-mean-it)"
+            );
+            RefusedException.ThrowUnless(
                 unfound > 0
                     || command != PgCommand.DeleteUnfound
                     || Tiers.DrainStalls.Find(context.Map!, context.Leader.Statistics, group).Obstacle

@@ -96,8 +96,9 @@ internal sealed class HistoryGuard(MonitorContext context, RaftDriver driver)
             HealthCodes.OsdMapForked,
             $"{HealthReport.Plural(_dissenters.Count, "osd")} with maps of another history cannot join",
             [.. Describe()],
-            "stop each of them, and replace it (osd replace). If they have the history that you want, stop all "
-                + "monitors and the other OSDs instead, and run 'storage mon rebuild --from-osds'"
+            "if the monitors and the other OSDs came back from older copies, only these have the writes since, which "
+                + "are lost without them: stop all monitors and the other OSDs, and run 'storage mon rebuild "
+                + "--from-osds'. Otherwise stop each of them, and replace it (osd replace)"
         );
     }
 

@@ -3,6 +3,7 @@ using Storage.Cluster;
 using Storage.Crush;
 using Storage.Messaging;
 using Storage.Messaging.Links;
+using Storage.Monitor.Core;
 using Storage.Monitor.Quorum;
 using Storage.Monitor.Sessions;
 using Storage.Monitor.Sickness;
@@ -23,6 +24,8 @@ internal sealed class ReportHandler(
     Clocks.WrongClocks wrongClocks
 )
 {
+    private const int LongestWarning = 500;
+
     private TimeSpan _nextGatewayWarning;
 
     /// <summary>Handles a report; a malformed or forbidden one is logged and dropped.</summary>
@@ -149,6 +152,13 @@ internal sealed class ReportHandler(
                 }
 
                 context.Leader.HandleStatistics(statistics, context.Loop.Now);
+                break;
+            case MessageType.OsdWarning:
+                string warning = new WireReader(body).ReadString();
+                context.Leader.Log(
+                    EventLevel.Warn,
+                    $"{sender}: {string.Concat(warning.Take(LongestWarning).Where(letter => !char.IsControl(letter)))}"
+                );
                 break;
             case MessageType.DaemonExposed:
                 exposed.Note(System.Text.Encoding.UTF8.GetString(body), context.Loop.Now);

@@ -431,6 +431,16 @@ public static class HealthReport
             "'storage lost ls' names the volumes and offsets, buckets and keys: write those bytes again, restore "
                 + "them from a backup, or delete them"
         );
+        PgView[] outdated = [.. views.Where(view => view.Report is { OutdatedObjects: > 0 })];
+        Add(
+            findings,
+            HealthCodes.ObjectOutdated,
+            $"{outdated.Sum(view => view.Report!.OutdatedObjects)} objects or more have lost acknowledged writes, "
+                + "because disks came back with an older state",
+            [.. outdated.Select(view => $"pg {view.Group}: {view.Report!.OutdatedObjects} outdated")],
+            "'storage lost ls' names them: run 'storage lost repair', check or restore that data, and then accept it "
+                + "with 'storage pg mark-unfound-lost PG revert'"
+        );
         PgView[] unsure = [.. views.Where(view => view.Report is { LostLog.IsOpen: true })];
         Add(
             findings,

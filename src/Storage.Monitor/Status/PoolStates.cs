@@ -27,7 +27,13 @@ internal sealed class PoolStates
         {
             long owner = OwnerOf(view);
             _pools[owner] = state.Or(_pools.GetValueOrDefault(owner));
-            if (view.Report is { LostObjects: > 0 } or { UnfoundObjects: > 0 } or { LostLog.IsOpen: true })
+            if (
+                view.Report
+                is { LostObjects: > 0 }
+                    or { UnfoundObjects: > 0 }
+                    or { LostLog.IsOpen: true }
+                    or { OutdatedObjects: > 0 }
+            )
             {
                 _damaged.Add(owner);
             }

@@ -19,6 +19,10 @@ internal sealed class PgInfo(bool isComplete = true)
     private const byte FormatVersion = 4;
     private const byte WithoutShard = 3;
 
+    // Says in a message that Acknowledged follows. On a disk it follows unannounced, so that an older release can
+    // start there, reach the monitors, and be told why it cannot join.
+    private const byte AcknowledgedBit = 0x80;
+
     /// <summary>Newest log entry, or <see cref="LogTail"/> if the log is empty.</summary>
     public PgVersion LastUpdate { get; private set; }
 
@@ -63,6 +67,11 @@ internal sealed class PgInfo(bool isComplete = true)
     /// (<see cref="UndoLog"/>).</summary>
     public PgVersion UndoAfter { get; private set; }
 
+    /// <summary>All members of an interval had the entries up to this one, so no log that lacks one of them is right.
+    /// It lags behind the truth by a second at most, and is Zero before
+    /// <see cref="FormatLevel.ForgottenWrites"/>.</summary>
+    public PgVersion Acknowledged { get; private set; }
+
     /// <summary>Whether this copy answers for an object (leaving the missing set aside).</summary>
     public bool Covers(ObjectId id) => IsComplete || (BackfillCursor is not null && id <= BackfillCursor);
 
@@ -100,10 +109,23 @@ internal sealed class PgInfo(bool isComplete = true)
     }
 
     /// <summary>The log was merged with the authoritative one, and ends where that ends.</summary>
-    public void EndLogAt(PgVersion head)
+    /// <param name="common">The newest entry that both logs had.</param>
+    /// <param name="head">The end of the authoritative log.</param>
+    public void EndLogAt(PgVersion common, PgVersion head)
     {
-        Invariant.Holds(head >= LogTail, "a log is cut before its tail");
-        LastUpdate = head;
+        Invariant.Holds(common >= LogTail, "a log is cut before its tail");
+        LastUpdate = head > common ? head : common;
+        Acknowledged = common < Acknowledged ? common : Acknowledged;
+    }
+
+    /// <summary>All members have the entries up to a version.</summary>
+    /// <returns>Whether this copy did not know that of the entries that it has.</returns>
+    public bool TryAcknowledge(PgVersion version)
+    {
+        version = version < LastUpdate ? version : LastUpdate; // later ones wait for room on this disk
+        bool isNew = version > Acknowledged;
+        Acknowledged = isNew ? version : Acknowledged;
+        return isNew;
     }
 
     /// <summary>The log on disk has newer writes than the stored info. The loader checks what the disk says.</summary>
@@ -142,6 +164,7 @@ internal sealed class PgInfo(bool isComplete = true)
     {
         Invariant.Holds(tail <= head, "a PG's log begins after its newest entry");
         (IsComplete, BackfillCursor, LogTail, LastUpdate) = (false, null, tail, head);
+        Acknowledged = PgVersion.Zero;
     }
 
     /// <summary>Backfill has brought the objects up to a cursor, or with null all of them.</summary>
@@ -184,9 +207,10 @@ internal sealed class PgInfo(bool isComplete = true)
         ScrubErrors = errors;
     }
 
-    public void Encode(WireWriter writer)
+    public void Encode(WireWriter writer, bool isStored = false)
     {
-        writer.WriteByte(Shard == NoShard ? WithoutShard : FormatVersion);
+        int announced = Acknowledged != PgVersion.Zero && !isStored ? AcknowledgedBit : 0;
+        writer.WriteByte((byte)((Shard == NoShard ? WithoutShard : FormatVersion) | announced));
         writer.WriteVersion(LastUpdate);
         writer.WriteVersion(LogTail);
         writer.WriteUInt32(LastEpochStarted.Value);
@@ -204,11 +228,17 @@ internal sealed class PgInfo(bool isComplete = true)
             writer.WriteByte((byte)Shard);
             writer.WriteVersion(UndoAfter);
         }
+
+        if (Acknowledged != PgVersion.Zero)
+        {
+            writer.WriteVersion(Acknowledged);
+        }
     }
 
-    public static PgInfo Decode(ref WireReader reader)
+    public static PgInfo Decode(ref WireReader reader, bool isStored = false)
     {
-        byte format = reader.ReadByte();
+        byte first = reader.ReadByte();
+        int format = first & ~AcknowledgedBit;
         if (format is not (WithoutShard or FormatVersion))
         {
             throw new MalformedDataException($"PG info has format version {format}; this build knows {FormatVersion}");
@@ -237,6 +267,7 @@ internal sealed class PgInfo(bool isComplete = true)
             (info.Shard, info.UndoAfter) = (reader.ReadShard(), reader.ReadPgVersion());
         }
 
+        info.Acknowledged = first != format || (isStored && reader.Remaining > 0) ? reader.ReadPgVersion() : default;
         if (info.LogTail > info.LastUpdate)
         {
             throw new MalformedDataException(

@@ -11,6 +11,10 @@ internal sealed partial class PlacementGroup
     {
         Invariant.Holds(_state.Info.LogTail <= _state.Info.LastUpdate, "a PG's log begins after its newest entry");
         Invariant.Holds(
+            _state.Info.Acknowledged <= _state.Info.LastUpdate,
+            "a write counts as acknowledged that the log lacks"
+        );
+        Invariant.Holds(
             _state.Log.Count == 0
                 ? _state.Info.LastUpdate == _state.Info.LogTail
                 : _state.Log.Newest == _state.Info.LastUpdate,

@@ -69,8 +69,8 @@ internal sealed partial class PlacementGroup
 
         var infoReader = new WireReader(infoBytes.Span);
         var historyReader = new WireReader(historyBytes.Span);
-        PgInfo info = PgInfo.Decode(ref infoReader);
-        PgHistory history = PgHistory.Decode(ref historyReader);
+        PgInfo info = PgInfo.Decode(ref infoReader, isStored: true);
+        PgHistory history = PgHistory.Decode(ref historyReader, isStored: true);
         ClusterMap? map = mapAt(history.MapEpoch);
         if (map is null || !map.Contains(id))
         {

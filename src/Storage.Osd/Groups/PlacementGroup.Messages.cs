@@ -60,6 +60,12 @@ internal sealed partial class PlacementGroup
             case OsdMessageType.LogReply:
                 _peering.HandleLogReply(from, ref reader);
                 break;
+            case OsdMessageType.ListVersions:
+                VersionListing.Answer(_host, _state, _store, from, reader.ReadCursor());
+                break;
+            case OsdMessageType.ListVersionsReply:
+                _peering.HandleListing(from, ref reader);
+                break;
             case OsdMessageType.Activate:
                 _peeringMember.HandleActivate(from, ref reader);
                 break;

@@ -354,6 +354,14 @@ internal sealed partial class PlacementGroup
             return true;
         }
 
+        if (_state.Unfound.Count == 0 && _state.History.Outdated.CountIn(_state) > 0)
+        {
+            text = revert
+                ? _peering.Activation.AcceptOutdated()
+                : $"pg {_state.Id} has only outdated objects, which 'revert' accepts as they are";
+            return revert;
+        }
+
         if (_state.Unfound.Count == 0)
         {
             bool hasLosses = _store.Losses.Count > 0;

@@ -137,6 +137,8 @@ internal sealed class GroupHost(
 
     public void RequestPgTemp(PgId group, OsdId[] acting) => monitors.RequestPgTemp(group, acting);
 
+    public void Warn(string text) => monitors.Warn(text);
+
     public bool IsKnownDead(OsdId osd, Epoch upFrom) => monitors.IsKnownDead(osd, upFrom);
 
     public DiskRoom RoomOf(OsdId osd) => space.RoomOf(osd);

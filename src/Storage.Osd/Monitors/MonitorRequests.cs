@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Wire;
@@ -5,7 +6,8 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>Carries to the monitors what primaries want of the map.</summary>
-internal sealed class MonitorRequests(OsdState state, MonitorLink monitor, ProvenDeaths deaths) : IMonitorRequests
+internal sealed partial class MonitorRequests(OsdState state, MonitorLink monitor, ProvenDeaths deaths)
+    : IMonitorRequests
 {
     private Epoch _upThru; // asked for
 
@@ -27,6 +29,20 @@ internal sealed class MonitorRequests(OsdState state, MonitorLink monitor, Prove
         monitor.Ask(MessageType.PgTempRequest, body.WrittenSpan);
     }
 
+    public void Warn(string text)
+    {
+        Log.Warning(state.Logger, state.Id, text);
+        WireWriter body = state.Body();
+        body.WriteString(text);
+        monitor.Send(MessageType.OsdWarning, body.WrittenSpan);
+    }
+
     public bool IsKnownDead(OsdId osd, Epoch upFrom) =>
         deaths.IsProven(osd, upFrom) || (state.Map?.FindOsd(osd) is { } record && record.UpFrom > upFrom);
+
+    private static partial class Log
+    {
+        [LoggerMessage(43, LogLevel.Warning, "{Osd}: {Text}")]
+        public static partial void Warning(ILogger logger, OsdId osd, string text);
+    }
 }

@@ -74,7 +74,8 @@ public static class OsdMessageType
     /// which on it may read; the primary's epoch, last write, and last committed write.</summary>
     public const MessageType LeaseShare = (MessageType)0x314;
 
-    /// <summary>Primary → member that keeps replaced data: all members have every write up to this version.</summary>
+    /// <summary>Primary → member: all members have every write up to this version. From level 7 on a flag may follow,
+    /// by which the member notes that on its disk.</summary>
     public const MessageType Committed = (MessageType)0x315;
 
     /// <summary>Whoever gathers → holder of a shard: send these rows; object, first row and the one behind the last
@@ -90,6 +91,12 @@ public static class OsdMessageType
     /// <summary>Primary → stray of an erasure-coded PG: undo your entries after this version. Answered with
     /// <see cref="InfoReply"/>.</summary>
     public const MessageType Rewind = (MessageType)0x319;
+
+    /// <summary>Primary → copy with forgotten writes: list your objects after this cursor.</summary>
+    public const MessageType ListVersions = (MessageType)0x31C;
+
+    /// <summary>That cursor, the next one or none, and the objects with their versions.</summary>
+    public const MessageType ListVersionsReply = (MessageType)0x31D;
 
     /// <summary>Primary → member: take part in a scrub, or no longer; body: scrub number u64, whether (bool). Carries a
     /// <see cref="GroupHeader"/> as all up to <see cref="LastOfScrub"/>.</summary>

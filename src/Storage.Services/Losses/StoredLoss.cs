@@ -28,6 +28,9 @@ internal sealed record StoredLoss(
     /// <summary>Whether it is the live object, and no clone.</summary>
     public bool IsLive => Snapshots.UpTo == ObjectId.NoSnapshot;
 
+    /// <summary>Whether the bytes can be read, but lack acknowledged writes.</summary>
+    public bool IsOutdated { get; init; }
+
     /// <summary>Reads the answer of <c>pg list-inconsistent</c>. Older OSDs list nothing.</summary>
     public static IEnumerable<StoredLoss> Parse(string pg, PoolInfo pool, JsonNode answer) =>
         from entry in answer["lost"]?.AsArray() ?? []
@@ -41,7 +44,10 @@ internal sealed record StoredLoss(
             ((ulong)entry["after_snapshot"]!, (ulong?)entry["snapshot"] ?? ObjectId.NoSnapshot),
             offset,
             offset + (long?)range["length"] ?? long.MaxValue
-        );
+        )
+        {
+            IsOutdated = (bool?)entry["outdated"] == true,
+        };
 
     public Loss AsObject() => Describe("object", "", From, To);
 
@@ -84,7 +90,10 @@ internal sealed record StoredLoss(
         var loss = new Loss
         {
             Kind = kind,
-            State = IsGivenUp ? "lost" : "unfound",
+            State =
+                IsOutdated ? "outdated"
+                : IsGivenUp ? "lost"
+                : "unfound",
             Volume = volume,
             Offset = from,
             Pool = Pool.Name,

@@ -123,7 +123,7 @@ internal sealed class PgProofs(MonitorClient admin, HashSet<string> groups)
 
             if (
                 renewal.WasOrdered
-                && (group.Proof.Unknown.Length == 0 || IsComparing(group) || StoreProofs.IsDamaged(group))
+                && (group.Proof.Unknown is "" or Proof.Forked || IsComparing(group) || StoreProofs.IsDamaged(group))
                 && group.Proof.SinceUnixMs != renewal.Before
             )
             {

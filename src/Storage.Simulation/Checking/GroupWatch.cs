@@ -249,7 +249,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster, StripeLayout? layout)
                     // object, and min_size changes.
                     record.Latest[entry.Target] = (
                         entry,
-                        entry.Version.Epoch == group.Interval ? group.MinSize : layout?.DataShards ?? 1
+                        entry.VersionAfter.Epoch == group.Interval ? group.MinSize : layout?.DataShards ?? 1
                     );
                 }
             }
@@ -493,7 +493,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster, StripeLayout? layout)
             foreach (OsdNode osd in cluster.Osds)
             {
                 PgVersion has = NewestOn(osd, id, head);
-                if (has >= entry.Version || (has == PgVersion.Zero && HasLost(record, osd, head, entry.Version)))
+                if (has >= entry.VersionAfter || (has == PgVersion.Zero && HasLost(record, osd, head, entry.Version)))
                 {
                     // Two disks with the same shard count once.
                     uint shard = osd.ShardOf(new CollectionId(id), head) is { } stored ? 1u << stored.Shard : 0;

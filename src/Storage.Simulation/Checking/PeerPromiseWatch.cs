@@ -30,6 +30,10 @@ internal sealed class PeerPromiseWatch(SimulatedCluster cluster, OsdNode node)
         {
             CheckCopy(peer, body);
         }
+        else if (type == OsdMessageType.ListVersions && cluster.Osds.All(osd => osd.ForgotAt == Epoch.None))
+        {
+            throw new SimulationFailedException($"{node.Name} looks for forgotten writes, and no disk has forgotten");
+        }
         else if (type == OsdMessageType.Activate)
         {
             GroupHeader header = GroupHeader.Of(body);

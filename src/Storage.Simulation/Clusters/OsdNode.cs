@@ -193,7 +193,8 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
 
     /// <summary>The machine loses power, and its disk is restored from an older copy.</summary>
     /// <param name="pick">Chooses how old.</param>
-    public void RestoreOlderDisk(int pick)
+    /// <param name="transactions">Or how many transactions the copy has; not for a real store.</param>
+    public void RestoreOlderDisk(int pick, ulong? transactions = null)
     {
         Crash(power: true);
         Note("gets an older copy of its disk");
@@ -201,7 +202,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
         _real?.RestoreBackup();
         if (_real is null)
         {
-            Disk.GoBackTo(1 + ((ulong)pick % Disk.Transactions));
+            Disk.GoBackTo(transactions ?? 1 + ((ulong)pick % Disk.Transactions));
         }
     }
 

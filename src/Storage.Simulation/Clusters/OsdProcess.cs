@@ -63,6 +63,12 @@ internal sealed class OsdProcess
             ScrubChunkObjects = 3,
             ScrubTimeout = TimeSpan.FromSeconds(20),
         };
+        if (!Faults.ForgetfulDisks.ArePartOf(scenario) && instance % 2 == 0)
+        {
+            // Few faults outlast the patience, and runs shall also go on from restarted members alone.
+            options = options with { WitnessPatience = TimeSpan.Zero };
+        }
+
         var daemon = new OsdDaemon(loop, transport, node.Store!, options, node.Cluster.NextRandom(), logger);
         var process = new OsdProcess(node, daemon);
         daemon.Start();

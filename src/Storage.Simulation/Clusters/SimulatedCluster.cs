@@ -329,6 +329,10 @@ internal sealed class SimulatedCluster
         Tolerance.OnFault(length, only);
     }
 
+    /// <summary>PGs are about to go on without committed entries, and the caller checks what becomes of those.
+    /// </summary>
+    public void ForgetCommitted() => _groupWatches.Clear();
+
     /// <summary>Nothing has disturbed OSDs, disks and network for long, and the disks are not slow.</summary>
     public bool IsQuiet => _workWatch.IsQuiet;
 

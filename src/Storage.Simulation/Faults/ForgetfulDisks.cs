@@ -19,7 +19,8 @@ internal sealed class ForgetfulDisks(
 
     /// <summary>Whether the disks of a scenario have to be able to go back.</summary>
     public static bool ArePartOf(Scenario scenario) =>
-        scenario.Faults.Keys.Concat(scenario.Plan?.Faults.Select(fault => fault.Kind) ?? []).Any(Forgets);
+        scenario.OldDisksShare > 0
+        || scenario.Faults.Keys.Concat(scenario.Plan?.Faults.Select(fault => fault.Kind) ?? []).Any(Forgets);
 
     /// <summary>Whether a kind of fault can be used with real stores. The others act on the memory store.</summary>
     public static bool SuitsRealStores(FaultKind kind) =>
@@ -70,34 +71,42 @@ internal sealed class ForgetfulDisks(
     private void Strike(Fault fault, OsdNode victim)
     {
         cluster.Coverage.Count($"fault.{fault.Kind}");
-        switch (fault.Kind)
+        if (fault.Kind == FaultKind.MisdirectedWrite)
         {
-            case FaultKind.MisdirectedWrite:
-                victim.MisdirectDeviceWrite();
-                after(s_poll * (1 + (fault.Targets[1] % 8)), () => WhenSpared(victim, () => CutPower(fault, victim)));
-                return;
-            case FaultKind.LostWrites:
-                victim.LoseWrites(fault.Targets[1]);
-                break;
-            default:
-                victim.RestoreOlderDisk(fault.Targets[1]);
-                break;
+            victim.MisdirectDeviceWrite();
+            after(s_poll * (1 + (fault.Targets[1] % 8)), () => WhenSpared(victim, () => CutPower(fault, [victim])));
+            return;
         }
 
-        CutPower(fault, victim);
+        bool takesTwo = fault.Targets[1] / 16 % 2 == 1 && budget.SurvivesTwoOldDisks(victim);
+        OsdNode[] victims = takesTwo ? [victim, cluster.Osds[(victim.Id.Value + 1) % cluster.Osds.Length]] : [victim];
+        cluster.Coverage.Count("fault.two_disks_forget", takesTwo ? 1 : 0);
+        foreach ((int index, OsdNode osd) in victims.Index())
+        {
+            if (fault.Kind == FaultKind.LostWrites)
+            {
+                osd.LoseWrites(fault.Targets[1] >> index);
+            }
+            else
+            {
+                osd.RestoreOlderDisk(fault.Targets[1] >> index);
+            }
+        }
+
+        CutPower(fault, victims);
     }
 
-    // Mostly all OSDs lose power, so that none remembers what was acknowledged. The victim is among the first to
+    // Mostly all OSDs lose power, so that none remembers what was acknowledged. The victims are among the first to
     // return, and some others come so late that they are marked down before.
-    private void CutPower(Fault fault, OsdNode victim)
+    private void CutPower(Fault fault, OsdNode[] victims)
     {
         TimeSpan late = fault.Duration + (cluster.Scenario.HeartbeatGrace * 2);
         cluster.Disturb(late * 2);
-        spend(victim);
-        foreach (OsdNode osd in fault.Targets[2] % 4 == 0 ? [victim] : cluster.Osds)
+        Array.ForEach(victims, spend);
+        foreach (OsdNode osd in fault.Targets[2] % 4 == 0 ? victims : cluster.Osds)
         {
             osd.Crash(power: fault.Targets[2] % 4 == 1);
-            bool isLate = osd != victim && (fault.Targets[3] >> (2 * osd.Id.Value % 20) & 3) == 0;
+            bool isLate = !victims.Contains(osd) && (fault.Targets[3] >> (2 * osd.Id.Value % 20) & 3) == 0;
             after(isLate ? late : fault.Duration, osd.Start);
         }
     }

@@ -44,6 +44,14 @@ internal sealed class LossBudget(SimulatedCluster cluster)
     public int CountDestroyable(OsdNode osd) =>
         Tiers.Select(tier => Of(tier).CountDestroyable(osd)).DefaultIfEmpty().Min();
 
+    /// <summary>Whether two disks, this one among them, may lose writes now.</summary>
+    public bool SurvivesTwoOldDisks(OsdNode osd) =>
+        !cluster.Scenario.RealStores
+        && CountDestroyable(osd) > 0
+        && cluster.IsClean()
+        && !cluster.HasDamage(null, null)
+        && Tiers.All(tier => tier.Size - (tier.Layout?.DataShards ?? 1) >= 2);
+
     /// <inheritdoc cref="ITierBudget.MayDamage"/>
     public bool MayDamage(string name, OsdNode osd) =>
         Tiers is [_, ..] tiers

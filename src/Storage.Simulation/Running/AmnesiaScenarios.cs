@@ -17,6 +17,7 @@ internal static class AmnesiaScenarios
             Operators = 0,
             LockShare = 0,
             MonitorChangeShare = 0,
+            OldDisksShare = 0.5,
             ThinkTime = TimeSpan.FromMilliseconds(100),
             Duration = TimeSpan.FromSeconds(12),
             FaultInterval = TimeSpan.FromSeconds(1.5),
@@ -41,6 +42,7 @@ internal static class AmnesiaScenarios
         {
             Name = "devices",
             RealStores = true,
+            OldDisksShare = 0,
             MaxOsds = 4,
             DisksVary = false,
             Faults = NamedScenarios.Mix(

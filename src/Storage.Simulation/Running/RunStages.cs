@@ -334,6 +334,19 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         }
     }
 
+    /// <summary>In some runs, lets a PG go on from older disks while its sound ones are away.</summary>
+    public void RestoreOldDisks()
+    {
+        if (
+            cluster is { Scenario: { OldDisksShare: > 0 and var share, RealStores: false }, Osds.Length: > 0 }
+            && cluster is { Tiers: null, IsDataGivenUp: false }
+            && cluster.NextRandom().NextDouble() < share
+        )
+        {
+            new OldDisksStage(cluster, clock, _reader!, _lost).Run();
+        }
+    }
+
     /// <summary>Removes everything, and checks that nothing is left; unless a group is gone for good.</summary>
     public void CheckLeaks()
     {

@@ -177,6 +177,10 @@ public sealed record Scenario
     /// end.</summary>
     public double TrashShare { get; init; }
 
+    /// <summary>Share of the runs that end with a PG which goes on from older disks while its sound ones are away.
+    /// </summary>
+    public double OldDisksShare { get; init; }
+
     /// <summary>Gateways whose guests have one volume open while operators remove and shrink it.</summary>
     public int Guests { get; init; }
 
@@ -432,6 +436,7 @@ public sealed record Scenario
             ("lockers", Lockers),
             ("lock_share", LockShare),
             ("trash_share", TrashShare),
+            ("old_disks_share", OldDisksShare),
             ("guests", Guests),
             ("cloners", Cloners),
             ("groupers", Groupers),
@@ -500,6 +505,7 @@ public sealed record Scenario
             "snapshot_share" => this with { SnapshotShare = number },
             "lockers" => this with { Lockers = (int)number },
             "trash_share" => this with { TrashShare = number },
+            "old_disks_share" => this with { OldDisksShare = number },
             "lock_share" => this with { LockShare = number },
             "guests" => this with { Guests = (int)number },
             "cloners" => this with { Cloners = (int)number },

@@ -88,6 +88,8 @@ public sealed class SimulationRun
 
             stage = "checking";
             stages.Check();
+            stage = "going on from older disks";
+            stages.RestoreOldDisks();
             stage = "removing everything";
             stages.CheckLeaks();
         }

@@ -19,6 +19,7 @@ public static class StandardRuns
         ["osd.authority_gone"] =
             "needs the holder of a log to lose its disk between telling of the log and sending it; PeeringTests go "
             + "there, and one run in a thousand",
+        ["osd.adoption_continued"] = "needs more forgotten objects than eight logs hold; ForgottenWriteTests go there",
         ["osd.stray_piece"] =
             "a sender takes no confirmation of an earlier sending for one of the present, so that no piece leaves it "
             + "out of turn; the check behind it is a second line",
@@ -127,6 +128,8 @@ public static class StandardRuns
                 "mon.died_persisting",
                 "mon.old_state_halted",
                 "mon.set_aside",
+                "old_disks.kept",
+                "old_disks.named",
                 "operator.retry",
                 "client.in_doubt",
                 "client.no_space",

@@ -78,6 +78,8 @@ internal sealed class RecordingHost(OsdId self) : IGroupMessages, IGroupSlots, I
 
     public void RequestUpThru(Epoch want) { }
 
+    public void Warn(string text) { }
+
     public void RequestPgTemp(PgId group, OsdId[] acting) { }
 
     public bool IsKnownDead(OsdId osd, Epoch upFrom) => KnownDead.Contains(osd);

@@ -19,10 +19,11 @@ public sealed class MapAuthority : IConnectionHandler
     private readonly Dictionary<OsdId, (Epoch UpFrom, HashSet<ulong> Reporters)> _reports = [];
     private Action<ClusterMapIncrement>? _pending;
     private readonly ClusterMap _first;
+    private byte _level;
 
     public MapAuthority(IEventLoop loop, MemoryNetwork network, int osds, byte level = FormatLevel.Newest)
     {
-        _loop = loop;
+        (_loop, _level) = (loop, level);
         _first = Map = ClusterMap.Create(Fsid, 0, [], CrushMap.CreateFlat(osds, 1), level: level);
         Address = network
             .CreateTransport("mon", new PeerIdentity(EntityKind.Monitor, 0, 1), Fsid)
@@ -38,6 +39,9 @@ public sealed class MapAuthority : IConnectionHandler
 
     /// <summary>What it says of the time; null for the loop's time, agreed.</summary>
     public Func<TimeReading>? Time { get; set; }
+
+    /// <summary>What OSDs have sent for the cluster's log.</summary>
+    public List<string> Warnings { get; } = [];
 
     /// <summary>Reporters of silence needed to mark an OSD down.</summary>
     public int Reporters { get; set; } = 2;
@@ -60,6 +64,12 @@ public sealed class MapAuthority : IConnectionHandler
     {
         Change(change);
         Publish();
+    }
+
+    public void FinishUpgrade()
+    {
+        _level = FormatLevel.Newest;
+        ChangeNow(increment => increment.Flags = Map.Flags);
     }
 
     public void MarkDown(OsdId osd) =>
@@ -148,6 +158,9 @@ public sealed class MapAuthority : IConnectionHandler
             case MessageType.OsdStatistics:
                 OsdStatistics statistics = OsdStatistics.Decode(message.Body);
                 Statistics[statistics.Osd] = statistics;
+                break;
+            case MessageType.OsdWarning:
+                Warnings.Add(new WireReader(message.Body).ReadString());
                 break;
             case MessageType.LinkReport:
                 break; // only the real monitors judge links
@@ -244,7 +257,7 @@ public sealed class MapAuthority : IConnectionHandler
         }
 
         _pending = null;
-        var increment = new ClusterMapIncrement { Epoch = Map.Epoch.Next, Level = Map.Level };
+        var increment = new ClusterMapIncrement { Epoch = Map.Epoch.Next, Level = _level };
         change(increment);
         if (
             increment.Osds.Count

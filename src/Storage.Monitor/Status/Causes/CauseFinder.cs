@@ -153,6 +153,7 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
                 { LostObjects: > 0 } => HealthCodes.DataLost,
                 { UnfoundObjects: > 0 } => HealthCodes.ObjectUnfound,
                 { LostLog.IsOpen: true } => HealthCodes.PgLogLost,
+                { OutdatedObjects: > 0 } => HealthCodes.ObjectOutdated,
                 _ => null,
             };
             if (code is not null)

@@ -69,7 +69,7 @@ internal sealed class DiskComparison(
         }
 
         var reader = new WireReader(bytes.Span);
-        PgInfo info = PgInfo.Decode(ref reader);
+        PgInfo info = PgInfo.Decode(ref reader, isStored: true);
         bool isWhole = ReadMirror();
         PgLogRecord.Bring(info, _mirror, _mirrorAfter);
         return
@@ -80,6 +80,7 @@ internal sealed class DiskComparison(
             || info.BackfillCursor != state.Info.BackfillCursor
             || info.Shard != state.Info.Shard
             || info.UndoAfter != state.Info.UndoAfter
+            || info.Acknowledged != state.Info.Acknowledged
             || info.Objects != state.Info.Objects
             || info.Bytes != state.Info.Bytes
             ? $"on disk the copy has log {info.LogTail}..{info.LastUpdate}, started {info.LastEpochStarted}, "
@@ -325,11 +326,7 @@ internal sealed class DiskComparison(
                 continue;
             }
 
-            _latest[entry.Object] = (
-                entry.Kind == LogEntryKind.Delete ? PgVersion.Zero : entry.Version,
-                entry.Version,
-                entry.Kind
-            );
+            _latest[entry.Object] = (entry.VersionAfter, entry.Version, entry.Kind);
             foreach (CloneEffect effect in entry.Clones)
             {
                 _latest[entry.Object.WithSnapshot(effect.Snapshot)] = (
@@ -382,7 +379,7 @@ internal sealed class DiskComparison(
 
         var historyReader = new WireReader(historyBytes.Span);
         var infoReader = new WireReader(infoBytes.Span);
-        PgHistory history = PgHistory.Decode(ref historyReader);
+        PgHistory history = PgHistory.Decode(ref historyReader, isStored: true);
         if (history.MapEpoch < oldestMap)
         {
             return $"on disk it was last at map {history.MapEpoch}, and the disk has none from before {oldestMap}";
@@ -433,6 +430,7 @@ internal sealed class DiskComparison(
             || stored.LastEpochStarted != known.LastEpochStarted
             || stored.LastEpochClean != known.LastEpochClean
             || stored.Past.Count != known.Past.Count
+            || known.Outdated.Supersedes(stored.Outdated)
         )
         {
             return Differ(stored);

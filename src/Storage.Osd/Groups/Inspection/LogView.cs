@@ -10,7 +10,12 @@ namespace Storage.Osd;
 /// <param name="Operation">The client's operation; the default for what the PG does itself.</param>
 public readonly record struct LoggedWrite(PgVersion Version, ObjectId Target, LogEntryKind Kind, OperationId Operation)
 {
-    internal static LoggedWrite Of(PgLogEntry entry) => new(entry.Version, entry.Object, entry.Kind, entry.Operation);
+    /// <summary>The version that the object has afterwards: Zero if it is gone, and an older one than the entry's if
+    /// the PG has taken a forgotten write back.</summary>
+    public PgVersion VersionAfter { get; private init; }
+
+    internal static LoggedWrite Of(PgLogEntry entry) =>
+        new(entry.Version, entry.Object, entry.Kind, entry.Operation) { VersionAfter = entry.VersionAfter };
 }
 
 /// <summary>A copy's log, oldest entry first; part of a <see cref="GroupView"/>.</summary>

@@ -49,15 +49,21 @@ internal readonly record struct PgLogEntry(
     private const byte VersionWithoutTouched = 3;
     private const byte LostBit = 0x80;
     private const byte PlainBit = 0x40;
+    private const byte AdoptedBit = 0x20;
+    private const byte FlagBits = LostBit | PlainBit | AdoptedBit;
     private static readonly ObjectId s_nothing = new("", 0, 0);
 
     /// <summary>The object's newest version was given up, whole or in part. What members hold of it counts only if
-    /// they get steps with the entry. Only such an entry may name a clone as its object.</summary>
+    /// they get steps with the entry. Only such an entry, or an adopting one, may name a clone as its object.</summary>
     public bool IsLost { get; init; }
 
     /// <summary>In an erasure-coded PG: it wrote over blocks that were there, and changed no metadata but the
     /// version.</summary>
     public bool IsPlain { get; init; }
+
+    /// <summary>It puts a version back that the PG had forgotten (<see cref="Adoption"/>). <see cref="Reply"/> holds
+    /// that version, which the object keeps, so the copies that have it need not change.</summary>
+    public bool IsAdopted { get; private init; }
 
     /// <summary>What it did to the object's data.</summary>
     public TouchedRange Touched { get; init; } = TouchedRange.Everything;
@@ -66,7 +72,19 @@ internal readonly record struct PgLogEntry(
     public bool IsClients => Operation.Sequence != 0;
 
     /// <summary>The object's version afterwards; Zero if it is gone.</summary>
-    public PgVersion VersionAfter => Kind == LogEntryKind.Delete ? PgVersion.Zero : Version;
+    public PgVersion VersionAfter =>
+        Kind == LogEntryKind.Delete ? PgVersion.Zero
+        : IsAdopted ? ReadAdopted()
+        : Version;
+
+    /// <summary>The entry by which an object goes from one version to a forgotten one; Zero stands for absent.</summary>
+    public static PgLogEntry Adopting(PgVersion version, ObjectId id, PgVersion prior, PgVersion forgotten)
+    {
+        var writer = new WireWriter(12);
+        writer.WriteVersion(forgotten);
+        LogEntryKind kind = forgotten == PgVersion.Zero ? LogEntryKind.Delete : LogEntryKind.Modify;
+        return new PgLogEntry(version, prior, id, kind, default, writer.ToArray(), []) { IsAdopted = true };
+    }
 
     /// <summary>What stands in a PG's log for an entry that went to another PG.</summary>
     public static PgLogEntry Elsewhere(PgVersion version) =>
@@ -77,7 +95,9 @@ internal readonly record struct PgLogEntry(
         writer.WriteByte(FormatVersion);
         writer.WriteVersion(Version);
         writer.WriteVersion(Prior);
-        writer.WriteByte((byte)((byte)Kind | (IsLost ? LostBit : 0) | (IsPlain ? PlainBit : 0)));
+        writer.WriteByte(
+            (byte)((byte)Kind | (IsLost ? LostBit : 0) | (IsPlain ? PlainBit : 0) | (IsAdopted ? AdoptedBit : 0))
+        );
         writer.WriteUInt64(Operation.Client);
         writer.WriteUInt64(Operation.Sequence);
         Object.Encode(writer);
@@ -108,7 +128,7 @@ internal readonly record struct PgLogEntry(
         PgVersion version = reader.ReadPgVersion();
         PgVersion prior = reader.ReadPgVersion();
         byte what = reader.ReadByte();
-        var kind = (LogEntryKind)(what & ~(LostBit | PlainBit));
+        var kind = (LogEntryKind)(what & ~FlagBits);
         var operation = new OperationId(reader.ReadUInt64(), reader.ReadUInt64());
         ObjectId id = ObjectId.Decode(ref reader);
         ReadOnlySpan<byte> reply = reader.ReadBytes();
@@ -129,6 +149,7 @@ internal readonly record struct PgLogEntry(
             {
                 IsLost = (what & LostBit) != 0,
                 IsPlain = (what & PlainBit) != 0,
+                IsAdopted = (what & AdoptedBit) != 0,
                 Touched = touched,
             }
             : throw new MalformedDataException($"log entry {version} of unknown kind {(byte)kind}");
@@ -152,7 +173,7 @@ internal readonly record struct PgLogEntry(
 
         PgVersion version = from.ReadPgVersion();
         from.ReadRaw(12);
-        var kind = (LogEntryKind)(from.ReadByte() & ~(LostBit | PlainBit));
+        var kind = (LogEntryKind)(from.ReadByte() & ~FlagBits);
         var operation = new OperationId(from.ReadUInt64(), from.ReadUInt64());
         uint hash = ObjectId.Skim(ref from);
         from.ReadBytes();
@@ -173,6 +194,12 @@ internal readonly record struct PgLogEntry(
         outline = new Outline(version, operation, hash);
         reader = from;
         return true;
+    }
+
+    private PgVersion ReadAdopted()
+    {
+        var reader = new WireReader(Reply);
+        return reader.ReadPgVersion();
     }
 
     private static void CheckClone(PgVersion version, ulong snapshot, LogEntryKind kind)
@@ -223,7 +250,7 @@ internal sealed record LogSegment(PgVersion Tail, List<PgLogEntry> Entries, List
         long replyBytes = Entries.Sum(entry => (long)entry.Reply.Length);
         foreach (PgLogEntry entry in Entries)
         {
-            (replyBytes > MostReplyBytes ? entry with { Reply = [] } : entry).Encode(writer);
+            (replyBytes > MostReplyBytes && entry.IsClients ? entry with { Reply = [] } : entry).Encode(writer);
             replyBytes -= entry.Reply.Length;
         }
 

@@ -27,6 +27,12 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
         }
     }
 
+    /// <summary>Whether a copy knows writes to be acknowledged that the chosen log lacks: see <see cref="Adoption"/>.
+    /// The history tells of the intervals that have started, and the chosen log of the one that is about to.</summary>
+    public bool IsKeeper(PgInfo copy, PgInfo chosen) =>
+        state.History.FindFork(copy) is not null
+        || (copy.Acknowledged > chosen.LastUpdate && state.History.LostLog.Before <= copy.LastEpochStarted);
+
     /// <summary>Invariant 4: highest last_epoch_started, then highest last_update, then longest tail. An erasure-coded
     /// PG may take a shorter log: see <see cref="ChooseEndOfShards"/>.</summary>
     public OsdId ChooseAuthority()
@@ -74,7 +80,9 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
         }
 
         // What was on all members can no longer be undone, however many disks have lost it.
-        PgVersion committed = copies.Max(copy => copy.Info.UndoAfter);
+        PgVersion committed = copies.Max(copy =>
+            copy.Info.UndoAfter > copy.Info.Acknowledged ? copy.Info.UndoAfter : copy.Info.Acknowledged
+        );
         return copies
             .Select(copy => copy.Info.LastUpdate)
             .LastOrDefault(last => last >= end && last >= committed, copies[0].Info.LastUpdate);
@@ -111,11 +119,11 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
     {
         PgInfo best = InfoOf(authority);
         OsdId primary = authority;
-        if (LeaderChoice.SoundFirst(state.Map, state.Up) is [var first, ..] && CanServe(first, best.LogTail))
+        if (LeaderChoice.SoundFirst(state.Map, state.Up) is [var first, ..] && CanLead(first))
         {
             primary = first;
         }
-        else if (CanServe(state.Self, best.LogTail))
+        else if (CanLead(state.Self))
         {
             primary = state.Self;
         }
@@ -157,6 +165,8 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
                 wanted.Add(osd);
             }
         }
+
+        bool CanLead(OsdId osd) => CanServe(osd, best.LogTail) && !IsKeeper(InfoOf(osd), best);
 
         bool CanServe(OsdId osd, PgVersion from) =>
             CanRecover(osd, from)

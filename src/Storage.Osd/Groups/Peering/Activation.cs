@@ -17,11 +17,13 @@ internal sealed class Activation
     private readonly LogMerger _merger;
     private readonly ShardChoice? _shards;
     private readonly Survivors _survivors;
+    private readonly Adoption _adoption;
     private readonly ReadLease _lease;
     private readonly IPeeringEvents _events;
     private TimeSpan _activateSentAt;
     private bool _selfActivated;
     private LostLog _lostLog;
+    private (PgInfo Info, bool IsSure)? _authority;
     private (PgInfo Info, LogSegment Segment)? _chosen;
 
     public Activation(
@@ -31,6 +33,7 @@ internal sealed class Activation
         LogMerger merger,
         ShardChoice? shards,
         Survivors survivors,
+        Adoption adoption,
         ReadLease lease,
         IPeeringEvents events
     )
@@ -41,6 +44,7 @@ internal sealed class Activation
         _merger = merger;
         _shards = shards;
         _survivors = survivors;
+        _adoption = adoption;
         _lease = lease;
         _events = events;
     }
@@ -53,13 +57,17 @@ internal sealed class Activation
     public void MergeAtStart(PgInfo authority, LogSegment segment) => _chosen = (authority, segment);
 
     /// <summary>A log is chosen. What it may lack is judged now, because witnesses may leave later.</summary>
-    public void OnChosen(PgInfo authority) => _lostLog = new LostLogCheck(_host, _state).Judge(authority);
+    public void OnChosen(PgInfo authority)
+    {
+        _lostLog = new LostLogCheck(_host, _state).Judge(authority);
+        _authority = (authority, _survivors.AreSure);
+    }
 
     /// <summary>Invariants 2 and 5: not before the map has our up_thru, nor while an older primary may still hold a
     /// lease.</summary>
     public void TryActivate()
     {
-        if (!_state.HasUpThru)
+        if (!_adoption.TryPrepare(_authority!.Value.Info) || !_state.HasUpThru)
         {
             return;
         }
@@ -94,7 +102,6 @@ internal sealed class Activation
             "an erasure-coded PG goes active with fewer than k different shards"
         );
         _state.Phase = GroupPhase.Activating;
-        _state.History.LostLog = _lostLog.Supersedes(_state.History.LostLog) ? _lostLog : _state.History.LostLog;
         if (_chosen is var (authority, segment))
         {
             _chosen = null;
@@ -107,6 +114,8 @@ internal sealed class Activation
         }
 
         _state.Info.TakeShard(_shards?.ShardOf(_state.Self) ?? PgInfo.NoShard);
+        _adoption.Begin(_authority!.Value.IsSure);
+        _state.History.LostLog = _lostLog.Supersedes(_state.History.LostLog) ? _lostLog : _state.History.LostLog;
         if (_state.HasEnough)
         {
             // Fewer members accept no writes. Were their interval to count as started, its copies would be needed for
@@ -130,9 +139,14 @@ internal sealed class Activation
         _host.StateChanged();
     }
 
-    /// <summary>Has a member start the interval.</summary>
+    /// <summary>Has a member start the interval, unless it has to wait for the others.</summary>
     public void SendActivate(PeerState peer)
     {
+        if (_adoption.HoldsBack(peer.Osd))
+        {
+            return;
+        }
+
         // An up member outside the acting set is filled; it goes on where it was if the log reaches back to it.
         bool overlaps = peer.Info.LastUpdate >= _state.Info.LogTail;
         int shard = _shards?.ShardOf(peer.Osd) ?? PgInfo.NoShard;
@@ -172,7 +186,25 @@ internal sealed class Activation
     }
 
     /// <summary>The interval is over.</summary>
-    public void Abandon() => (_selfActivated, _chosen) = (false, null);
+    public void Abandon()
+    {
+        (_selfActivated, _chosen, _authority) = (false, null, null);
+        _adoption.Abandon();
+    }
+
+    /// <summary>Whether all members have started the interval that do not have to wait for the others.</summary>
+    public bool HaveOthersStarted()
+    {
+        foreach (PeerState peer in _state.Peers.Values)
+        {
+            if (_state.IsTarget(peer.Osd) && !peer.IsActivated && !_adoption.HoldsBack(peer.Osd))
+            {
+                return false;
+            }
+        }
+
+        return _selfActivated;
+    }
 
     /// <summary>The start of the interval is on this OSD's disk.</summary>
     public void OnPrimaryActivated()
@@ -223,14 +255,20 @@ internal sealed class Activation
 
     private void TryBecomeActive()
     {
-        if (_state.Phase != GroupPhase.Activating || !_selfActivated)
+        if (_state.Phase != GroupPhase.Activating || !HaveOthersStarted() || _adoption.Unfinished.IsSome)
         {
             return;
         }
 
-        foreach (PeerState peer in _state.Peers.Values)
+        if (_adoption.IsPending)
         {
-            if (_state.IsTarget(peer.Osd) && !peer.IsActivated)
+            PeerState[] keepers =
+            [
+                .. _state.Peers.Values.Where(peer => _state.IsTarget(peer.Osd) && !peer.IsActivated),
+            ];
+            _adoption.Settle();
+            Array.ForEach(keepers, SendActivate);
+            if (keepers.Length > 0)
             {
                 return;
             }
@@ -253,6 +291,16 @@ internal sealed class Activation
         ShareHistory();
         _events.OnServing();
         _host.StateChanged();
+    }
+
+    /// <summary>An operator accepts the <see cref="OutdatedObjects"/> as they are.</summary>
+    /// <returns>What was done.</returns>
+    public string AcceptOutdated()
+    {
+        _state.History.Outdated = _state.History.Outdated.Accept();
+        ShareHistory();
+        _host.StateChanged();
+        return $"pg {_state.Id} keeps its outdated objects as they are, and no longer names them";
     }
 
     /// <summary>Tells the members what is known of the past.</summary>

@@ -33,6 +33,7 @@ internal static class LeadWithoutRoom
         && choice.LacksObjects(wanted[0])
         && state.Missing.Count == 0
         && !state.Map.IsSick(state.Self)
+        && !choice.IsKeeper(state.Info, choice.InfoOf(authority))
         && state.Info.LastUpdate >= choice.InfoOf(authority).LogTail
         && Array.TrueForAll(wanted, osd => choice.InfoOf(osd).LastUpdate >= state.Info.LogTail)
             ? InFront(state.Self, wanted)

@@ -55,7 +55,7 @@ internal sealed class LogMerger(
                     continue;
                 }
 
-                latest[entry.Object] = entry.Kind == LogEntryKind.Delete ? PgVersion.Zero : entry.Version;
+                latest[entry.Object] = entry.VersionAfter;
                 foreach (CloneEffect effect in entry.Clones)
                 {
                     latest[entry.Object.WithSnapshot(effect.Snapshot)] =
@@ -64,7 +64,7 @@ internal sealed class LogMerger(
             }
         }
 
-        state.Info.EndLogAt(segment.Head > common ? segment.Head : common);
+        state.Info.EndLogAt(common, segment.Head);
         Invariant.Holds(
             state.Log.Count == 0
                 ? state.Info.LastUpdate == state.Info.LogTail
@@ -77,7 +77,10 @@ internal sealed class LogMerger(
         );
         foreach ((ObjectId id, PgVersion version) in latest)
         {
-            if (cloned.GetValueOrDefault(id, PgVersion.Zero) != version || version == PgVersion.Zero)
+            if (
+                version == PgVersion.Zero
+                || (cloned.GetValueOrDefault(id, PgVersion.Zero) != version && !TryUndoTo(id, version, divergent))
+            )
             {
                 Require(id, version);
             }
@@ -90,13 +93,25 @@ internal sealed class LogMerger(
     }
 
     /// <summary>Undoes the entries after one of the authoritative log, if this log has that one. It is for a shard that
-    /// does not follow that log: what the entries have replaced may be needed to decode their objects.</summary>
+    /// does not follow that log: what the entries have replaced may be needed to decode their objects. So may
+    /// acknowledged entries that the other log has forgotten, and then nothing is undone.</summary>
     public void Rewind(PgVersion common)
     {
-        if (common < state.Info.LastUpdate && TryMerge(new LogSegment(common, [], [])))
+        if (
+            common < state.Info.LastUpdate
+            && common >= state.Info.Acknowledged
+            && TryMerge(new LogSegment(common, [], []))
+        )
         {
             state.Info.DoubtCounts();
         }
+    }
+
+    /// <summary>Adds entries that come without data. Their objects are missing until they are recovered.</summary>
+    public void Extend(List<PgLogEntry> entries)
+    {
+        Invariant.Holds(TryMerge(new LogSegment(state.Info.LastUpdate, entries, [])), "a log does not meet its end");
+        state.Info.DoubtCounts();
     }
 
     /// <summary>Whether <see cref="TryMerge"/> would succeed.</summary>
@@ -249,6 +264,18 @@ internal sealed class LogMerger(
 
             return true;
         }
+    }
+
+    // An adopted version is one of this copy's divergent entries. A shard that has written over it takes that back.
+    private bool TryUndoTo(ObjectId id, PgVersion version, List<PgLogEntry> divergent)
+    {
+        if (store.Erasure is null || divergent.Count == 0 || version >= divergent[^1].Version)
+        {
+            return false;
+        }
+
+        List<PgLogEntry> later = divergent.FindAll(entry => entry.Version > version && entry.Object == id);
+        return later is [var next, ..] && next.Prior == version && TryUndo(id, version, later);
     }
 
     // Whole copies keep only some removed objects. Members that lack any other write have what it has replaced.

@@ -22,6 +22,7 @@ internal sealed class Peering
     private readonly IPeeringEvents _events;
     private readonly ActingChoice _choice;
     private readonly ShardChoice? _shards;
+    private readonly Adoption _adoption;
     private TimeSpan _peeringSentAt;
     private TimeSpan _askedAt;
 
@@ -49,7 +50,8 @@ internal sealed class Peering
         _events = events;
         _choice = new ActingChoice(host, state);
         _shards = state.Layout is null ? null : new ShardChoice(host, state, _choice, faults);
-        Activation = new Activation(host, state, store, merger, _shards, survivors, lease, events);
+        _adoption = new Adoption(host, state, store, merger, _choice);
+        Activation = new Activation(host, state, store, merger, _shards, survivors, _adoption, lease, events);
     }
 
     /// <summary>Has the members start the interval.</summary>
@@ -165,6 +167,15 @@ internal sealed class Peering
         }
 
         Activation.OnChosen(best);
+        foreach (
+            (OsdId osd, PgInfo copy) in _choice
+                .Infos()
+                .Where(copy => copy.Osd == _state.Self || _state.IsTarget(copy.Osd))
+        )
+        {
+            _adoption.ReportIfInDoubt(osd, copy);
+        }
+
         if (authority != _state.Self && best.LastUpdate != _state.Info.LastUpdate)
         {
             _state.Phase = GroupPhase.GetLog;
@@ -191,6 +202,16 @@ internal sealed class Peering
         }
 
         _host.RequestPgTemp(_state.Id, GroupState.Same(Wanted, _state.Up) ? [] : Wanted);
+    }
+
+    // Only the start of an interval adopts writes. Any other members begin one, whose peering then chooses anew.
+    private void AskForNewInterval(OsdId keeper)
+    {
+        Wanted = _state.IsActing(keeper)
+            ? [.. _state.Acting.Where(osd => osd != keeper)]
+            : [.. _state.Acting.Take(_state.Pool.Size - 1), keeper];
+        _survivors.NoteKeeper(keeper, isKeeper: true);
+        AskForActing();
     }
 
     private void SendLogRequest()
@@ -227,7 +248,7 @@ internal sealed class Peering
         Continue();
         if (_state.IsClean && !_state.IsTarget(from) && peer.Exists)
         {
-            SendRemove(from);
+            SendRemove(from, peer.Info);
         }
         else if (_state.Phase == GroupPhase.Active && _state.Unfound.Count > 0)
         {
@@ -283,6 +304,12 @@ internal sealed class Peering
         Activation.TryActivate();
     }
 
+    public void HandleListing(OsdId from, ref WireReader reader)
+    {
+        _adoption.HandleListing(from, ref reader);
+        Continue();
+    }
+
     public void HandleActivateReply(OsdId from, ref WireReader reader)
     {
         if (!Activation.HandleReply(from, ref reader))
@@ -297,8 +324,10 @@ internal sealed class Peering
     /// <param name="lacksRoom">Whether the PG's backfill waits for room.</param>
     public void HandleNotify(OsdId from, ref WireReader reader, bool lacksRoom)
     {
-        PgInfo.Decode(ref reader);
+        PgInfo info = PgInfo.Decode(ref reader);
         PgHistory history = PgHistory.Decode(ref reader);
+        bool isKeeper = _state.History.FindFork(info) is not null;
+        _survivors.NoteKeeper(from, isKeeper);
         if (_state.Phase is GroupPhase.GetInfo or GroupPhase.Down or GroupPhase.Incomplete)
         {
             // It may know a past that we do not, and hold a copy that we did not know to ask for.
@@ -306,9 +335,14 @@ internal sealed class Peering
             _survivors.Probe(from);
             Continue();
         }
+        else if (isKeeper && _state.Phase == GroupPhase.Active)
+        {
+            _host.Reached(RarePath.KeeperWasStray);
+            AskForNewInterval(from);
+        }
         else if ((_state.IsClean || (lacksRoom && IsSurplus(from))) && !_state.IsTarget(from))
         {
-            SendRemove(from);
+            SendRemove(from, info);
         }
         else if (_state.Phase == GroupPhase.Active && !_state.Peers.ContainsKey(from))
         {
@@ -367,6 +401,10 @@ internal sealed class Peering
         {
             Activation.SendActivate(peer);
         }
+        else
+        {
+            _adoption.Resend(osd);
+        }
     }
 
     public void Tick()
@@ -385,7 +423,10 @@ internal sealed class Peering
         }
 
         if (
-            _state.Phase is GroupPhase.GetInfo or GroupPhase.GetLog or GroupPhase.Activating
+            (
+                _state.Phase is GroupPhase.GetInfo or GroupPhase.GetLog or GroupPhase.Activating
+                || _adoption.Awaited.IsSome
+            )
             && _host.Now - _askedAt >= s_askAgain
         )
         {
@@ -399,6 +440,12 @@ internal sealed class Peering
                     Resend(peer.Osd);
                 }
             }
+        }
+
+        if (_adoption.Unfinished.IsSome && Activation.HaveOthersStarted() && _host.Now - _peeringSentAt >= s_retry)
+        {
+            _host.Reached(RarePath.AdoptionContinued);
+            AskForNewInterval(_adoption.Unfinished);
         }
 
         if (_shards is not null && _state.Phase == GroupPhase.Active && _state.Unfound.Count > 0)
@@ -496,7 +543,7 @@ internal sealed class Peering
         {
             if (peer.HasInfo && peer.Exists && !_state.IsTarget(peer.Osd))
             {
-                SendRemove(peer.Osd);
+                SendRemove(peer.Osd, peer.Info);
             }
         }
 
@@ -513,8 +560,14 @@ internal sealed class Peering
         && _state.Peers.TryGetValue(stray, out PeerState? peer)
         && peer.HasInfo;
 
-    private void SendRemove(OsdId osd)
+    private void SendRemove(OsdId osd, PgInfo copy)
     {
+        if (_state.History.FindFork(copy) is not null)
+        {
+            return; // its next note begins the interval that adopts its writes
+        }
+
+        _adoption.ReportIfInDoubt(osd, copy);
         Invariant.Holds(
             (_state.IsClean || IsSurplus(osd)) && !_state.IsTarget(osd) && osd != _state.Self,
             "a copy is removed that the PG still needs"
@@ -569,6 +622,8 @@ internal sealed class Peering
                 return $"the map to let {string.Join(", ", Wanted)} act";
             case GroupPhase.GetLog:
                 return $"the log from {Authority}";
+            case GroupPhase.WaitActivate when _adoption.Awaited.IsSome:
+                return $"the list of objects from {_adoption.Awaited}, which has writes that the others have forgotten";
             case GroupPhase.WaitActivate:
                 return _state.HasUpThru
                     ? "an older primary's read lease to run out"

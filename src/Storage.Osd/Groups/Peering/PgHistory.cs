@@ -43,6 +43,9 @@ internal sealed class PgHistory
     private const byte FormatVersion = 1;
     private const byte WithLostLog = 2;
 
+    // Announces the resumptions in a message. On a disk they follow unannounced, for the reason that PgInfo gives.
+    private const byte WithResumptions = 3;
+
     /// <summary>Epoch of the pool's creation.</summary>
     public Epoch Created;
 
@@ -72,6 +75,12 @@ internal sealed class PgHistory
     /// <summary>The last time that the PG went on without a part of its log.</summary>
     public LostLog LostLog;
 
+    /// <summary>With which logs the last intervals started, oldest first. The array is replaced, never changed.</summary>
+    public Resumption[] Resumptions = [];
+
+    /// <summary>What the PG has lost because its disks forgot.</summary>
+    public OutdatedObjects Outdated = OutdatedObjects.None;
+
     /// <summary>Some of the past that matters is unknown; peers must tell.</summary>
     public bool HasGap => KnownFrom > GapStart;
 
@@ -84,6 +93,19 @@ internal sealed class PgHistory
     {
         bool changed = other.LostLog.Supersedes(LostLog);
         LostLog = changed ? other.LostLog : LostLog;
+        if (other.Outdated.Supersedes(Outdated))
+        {
+            Outdated = other.Outdated;
+            changed = true;
+        }
+
+        if (!other.Resumptions.AsSpan().SequenceEqual(Resumptions))
+        {
+            Resumption[] own = Resumptions;
+            Resumptions = Resumption.Unite(own, other.Resumptions);
+            changed |= !own.AsSpan().SequenceEqual(Resumptions);
+        }
+
         if (other.LastEpochStarted > LastEpochStarted)
         {
             LastEpochStarted = other.LastEpochStarted;
@@ -111,6 +133,19 @@ internal sealed class PgHistory
         return changed;
     }
 
+    /// <summary>If a copy knows writes to be acknowledged that the PG has gone on without: the last write before them.
+    /// Null otherwise, and where the PG has named that loss as a <see cref="LostLog"/>.</summary>
+    public PgVersion? FindFork(PgInfo copy)
+    {
+        PgVersion fork = copy.Acknowledged;
+        foreach (Resumption later in Resumptions)
+        {
+            fork = later.Interval > copy.LastEpochStarted && later.Known < fork ? later.Known : fork;
+        }
+
+        return fork < copy.Acknowledged && LostLog.Before <= copy.LastEpochStarted ? fork : null;
+    }
+
     /// <summary>Forgets intervals from before the last clean one.</summary>
     public void Prune()
     {
@@ -125,9 +160,13 @@ internal sealed class PgHistory
         return copy;
     }
 
-    public void Encode(WireWriter writer)
+    public void Encode(WireWriter writer, bool isStored = false)
     {
-        writer.WriteByte(LostLog == default ? FormatVersion : WithLostLog);
+        byte format =
+            Resumptions.Length > 0 && !isStored ? WithResumptions
+            : LostLog != default ? WithLostLog
+            : FormatVersion;
+        writer.WriteByte(format);
         writer.WriteUInt32(Created.Value);
         writer.WriteUInt32(KnownFrom.Value);
         writer.WriteUInt32(LastEpochStarted.Value);
@@ -141,15 +180,26 @@ internal sealed class PgHistory
             interval.Encode(writer);
         }
 
-        if (LostLog != default)
+        if (format >= WithLostLog)
         {
             LostLog.Encode(writer);
         }
+
+        if (Resumptions.Length > 0)
+        {
+            writer.WriteInt32(Resumptions.Length);
+            foreach (Resumption resumption in Resumptions)
+            {
+                resumption.Encode(writer);
+            }
+
+            Outdated.Encode(writer);
+        }
     }
 
-    public static PgHistory Decode(ref WireReader reader)
+    public static PgHistory Decode(ref WireReader reader, bool isStored = false)
     {
-        byte format = reader.ReadVersion(WithLostLog, "PG history");
+        byte format = reader.ReadVersion(WithResumptions, "PG history");
         var history = new PgHistory
         {
             Created = reader.ReadEpoch(),
@@ -165,7 +215,18 @@ internal sealed class PgHistory
             history.Past.Add(PastInterval.Decode(ref reader));
         }
 
-        history.LostLog = format == WithLostLog ? LostLog.Decode(ref reader) : default;
+        history.LostLog = format >= WithLostLog ? LostLog.Decode(ref reader) : default;
+        if (format >= WithResumptions || (isStored && reader.Remaining > 0))
+        {
+            history.Resumptions = new Resumption[reader.ReadCount(Resumption.Length)];
+            for (int i = 0; i < history.Resumptions.Length; i++)
+            {
+                history.Resumptions[i] = Resumption.Decode(ref reader);
+            }
+
+            history.Outdated = OutdatedObjects.Decode(ref reader);
+        }
+
         return history;
     }
 }

@@ -73,7 +73,7 @@ internal sealed class ShardChoice(IGroupEnvironment host, GroupState state, Acti
             .SoundFirst(state.Map, state.Up)
             .Take(1)
             .Concat([state.Self, authority, .. candidates])
-            .FirstOrDefault(_shards.ContainsKey, OsdId.None);
+            .FirstOrDefault(osd => _shards.ContainsKey(osd) && !choice.IsKeeper(choice.InfoOf(osd), best), OsdId.None);
         if (!primary.IsSome)
         {
             return [];

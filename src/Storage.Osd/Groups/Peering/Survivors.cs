@@ -19,6 +19,9 @@ internal sealed class Survivors(IGroupMessages host, GroupState state)
 
     private readonly List<OsdId> _blockedBy = [];
     private readonly Witnesses _witnesses = new(host, state);
+
+    // Strays that have turned out to be keepers. No past interval names them, and their notes may come too late.
+    private readonly SortedSet<OsdId> _keepers = [];
     private List<(OsdId Osd, PastInterval Interval, string Why)> _awaited = [];
     private TimeSpan _gapMetAt = GroupState.Never;
 
@@ -27,6 +30,12 @@ internal sealed class Survivors(IGroupMessages host, GroupState state)
 
     /// <summary>Some OSD may be the only one left of an interval that nobody knows of.</summary>
     public bool IsBlockedByGap => state.History.HasGap && _blockedBy.Count > 0 && _awaited.Count == 0;
+
+    /// <inheritdoc cref="Witnesses.AreSure"/>
+    public bool AreSure => _witnesses.AreSure;
+
+    /// <summary>Has a stray asked in every interval from now on, or no longer.</summary>
+    public void NoteKeeper(OsdId osd, bool isKeeper) => _ = isKeeper ? _keepers.Add(osd) : _keepers.Remove(osd);
 
     /// <summary>Asks an OSD what it has, unless that was done.</summary>
     public void Probe(OsdId osd)
@@ -56,7 +65,7 @@ internal sealed class Survivors(IGroupMessages host, GroupState state)
             Probe(osd);
         }
 
-        foreach (OsdId osd in state.Acting)
+        foreach (OsdId osd in state.Acting.Concat(_keepers))
         {
             Probe(osd);
         }

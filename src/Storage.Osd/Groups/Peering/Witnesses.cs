@@ -6,15 +6,12 @@ namespace Storage.Osd;
 /// Decides whether the chosen log surely has every acknowledged write. An acknowledgement needs all members, so a
 /// member that has nothing beyond that log is a witness for it. But a disk can lose the end of a log. If a PG believed
 /// such a disk while the other members were still starting, it would begin a newer interval, and those members would
-/// then undo acknowledged writes to match it.
+/// then have to undo writes that they do not know to be acknowledged. <see cref="Adoption"/> saves the others.
 /// </summary>
 /// <param name="host">For the time and this OSD's disk.</param>
 /// <param name="state">The group's, with what everybody has told.</param>
 internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
 {
-    // The absent members may be dead for good, and one witness whose disk shows no damage is very likely right.
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(45);
-
     // Since when the PG has waited, and for which life of its witness. A new interval does not prolong the wait.
     private (Epoch UpFrom, TimeSpan Since) _wait;
 
@@ -28,14 +25,21 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
         Running,
     }
 
+    /// <summary>Whether the log that was judged last depends on no disk while a member is absent.</summary>
+    public bool AreSure { get; private set; }
+
     /// <summary>Lists the OSDs that the PG has to wait for before it follows a log, and why.</summary>
-    public List<(OsdId Osd, PastInterval Interval, string Why)> FindAwaited(PgInfo chosen) =>
+    public List<(OsdId Osd, PastInterval Interval, string Why)> FindAwaited(PgInfo chosen)
+    {
+        AreSure = true;
+        return
         [
             .. from interval in state.History.Past
             where interval.Last >= chosen.LastEpochStarted
             from awaited in FindAwaited(chosen, interval)
             select (awaited.Osd, interval, awaited.Why),
         ];
+    }
 
     private IEnumerable<(OsdId Osd, string Why)> FindAwaited(PgInfo chosen, PastInterval interval)
     {
@@ -68,7 +72,8 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
             }
         }
 
-        if (witnesses.Count == 0 || witnesses.Count(witness => witness.Credit == Credit.Restarted) > 1)
+        AreSure &= absent.Count == 0 || witnesses.Exists(witness => witness.Credit == Credit.Running);
+        if (witnesses.Count == 0)
         {
             return [];
         }
@@ -76,13 +81,11 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
         (OsdId best, Credit highest) = witnesses.MaxBy(witness => witness.Credit);
         bool mayHaveMore = absent.Count > 0 && longer + absent.Count >= state.DataShards;
         string writes = $"writes of interval {interval.First}..{interval.Last}";
+        double seconds = host.Options.WitnessPatience.TotalSeconds;
         return highest switch
         {
             Credit.Restarted when mayHaveMore && IsPatientWith(best) => absent.Select(osd =>
-                (
-                    osd,
-                    $"waits up to {s_patience.TotalSeconds} s for {osd} (down) to confirm that {best} has all {writes}"
-                )
+                (osd, $"waits up to {seconds} s for {osd} (down) to confirm that {best} has all {writes}")
             ),
             Credit.Doubted or Credit.Lost when mayHaveMore => absent.Select(osd =>
                 (osd, $"waits for {osd} (down): the disk of {best} may have lost {writes}")
@@ -102,7 +105,7 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
     {
         Epoch upFrom = state.Map.FindOsd(witness)!.UpFrom;
         _wait = upFrom > _wait.UpFrom ? (upFrom, host.Now) : _wait;
-        return host.Now - _wait.Since < s_patience;
+        return host.Now - _wait.Since < host.Options.WitnessPatience;
     }
 
     private (PgInfo Info, Epoch DiskSince, DiskTrust Trust)? AnswerOf(OsdInfo member) =>

@@ -125,14 +125,24 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     public void PersistInfo()
     {
         WireWriter writer = host.Scratch();
-        state.Info.Encode(writer);
+        state.Info.Encode(writer, isStored: true);
         Transaction.SetAttribute(state.Collection, MetaObject, InfoAttribute, writer.ToArray());
+    }
+
+    /// <summary>All members have the entries up to a version: submits that, unless it is known.</summary>
+    public void NoteAcknowledged(PgVersion version)
+    {
+        if (state.Info.TryAcknowledge(version))
+        {
+            PersistInfo();
+            SubmitMeta();
+        }
     }
 
     public void PersistHistory()
     {
         WireWriter writer = host.Scratch();
-        state.History.Encode(writer);
+        state.History.Encode(writer, isStored: true);
         Transaction.SetAttribute(state.Collection, MetaObject, HistoryAttribute, writer.ToArray());
     }
 
@@ -156,6 +166,10 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
         reader.ReadVersion(1, "object version");
         return reader.ReadPgVersion();
     }
+
+    /// <summary>The version that an object should have here, whether it is missing or not.</summary>
+    public PgVersion LoggedVersionOf(ObjectId id) =>
+        state.Missing.TryGetValue(id, out PgVersion need) ? need : VersionOf(id);
 
     /// <summary>As <see cref="VersionOf"/>, but Zero if the object is another shard than this copy is now.</summary>
     public PgVersion OwnVersionOf(ObjectId id)

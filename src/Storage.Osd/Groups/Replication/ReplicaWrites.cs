@@ -97,6 +97,10 @@ internal sealed class ReplicaWrites(
             directReads.OnCommitted(committed);
             store.Erasure?.Undo.OnCommitted(committed);
             store.Removed.OnCommitted(committed);
+            if (reader.Remaining > 0 && reader.ReadBoolean())
+            {
+                store.NoteAcknowledged(committed);
+            }
         }
     }
 

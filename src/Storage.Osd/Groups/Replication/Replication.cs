@@ -16,6 +16,9 @@ internal sealed class Replication : IEntryWriter
 {
     private const int LogFactorWithoutRoom = 8;
 
+    // While writes go on, each member spends one small transaction in this time on noting what is acknowledged.
+    private static readonly TimeSpan s_notePause = TimeSpan.FromSeconds(1);
+
     private readonly IPlacementGroupHost _host;
     private readonly GroupState _state;
     private readonly GroupStore _store;
@@ -42,6 +45,10 @@ internal sealed class Replication : IEntryWriter
 
     // Whole copies are told only until they know of this write, for which they keep a removed object.
     private PgVersion _lastKept;
+
+    // What the members were last asked to note as acknowledged, and when; and CommittedTo at the last tick.
+    private (PgVersion Version, TimeSpan At) _noted = (PgVersion.Zero, GroupState.Never);
+    private PgVersion _committedAtTick;
 
     public Replication(
         IPlacementGroupHost host,
@@ -74,6 +81,9 @@ internal sealed class Replication : IEntryWriter
     public int Deferred => _deferred.Count;
 
     public Dictionary<ObjectId, ObjectWrites>.KeyCollection BeingWritten => _writing.Keys;
+
+    // The log of an interval with too few members may still lose against another one.
+    private bool NotesAcknowledged => _state.HasEnough && _state.Map.Level >= FormatLevel.ForgottenWrites;
 
     // An answer that shows the effect of a write which is not durable everywhere yet.
     private readonly record struct DeferredReply(
@@ -231,12 +241,23 @@ internal sealed class Replication : IEntryWriter
         _memberSteps?.Clear();
     }
 
-    /// <summary>Tells members that keep replaced data what is committed, if no write has done so.</summary>
+    /// <summary>Tells members what is committed: those that keep replaced data if no write has done so, and all of them
+    /// when they are to note it on their disks.</summary>
     public void Tick()
     {
-        if ((_store.Erasure is null && _told >= _lastKept) || _state.Phase != GroupPhase.Active || _told == CommittedTo)
+        bool isDue = _committedAtTick == CommittedTo || _host.Now - _noted.At >= s_notePause;
+        _committedAtTick = CommittedTo;
+        bool notes = isDue && _noted.Version != CommittedTo && NotesAcknowledged;
+        bool frees = (_store.Erasure is not null || _told < _lastKept) && _told != CommittedTo;
+        if (_state.Phase != GroupPhase.Active || !(notes || frees))
         {
             return;
+        }
+
+        if (notes)
+        {
+            _noted = (CommittedTo, _host.Now);
+            _store.NoteAcknowledged(CommittedTo);
         }
 
         _told = CommittedTo;
@@ -248,6 +269,11 @@ internal sealed class Replication : IEntryWriter
             {
                 WireWriter body = _state.Begin();
                 body.WriteVersion(CommittedTo);
+                if (notes)
+                {
+                    body.WriteBoolean(true);
+                }
+
                 _host.Send(peer.Osd, OsdMessageType.Committed, body);
             }
         }
@@ -423,7 +449,7 @@ internal sealed class Replication : IEntryWriter
     {
         if (_state.Phase == GroupPhase.Active && _state.Peers.TryGetValue(osd, out PeerState? peer) && peer.IsActivated)
         {
-            _told = PgVersion.Zero;
+            _told = _noted.Version = PgVersion.Zero;
             foreach (InFlightWrite write in _inFlight)
             {
                 if (write.Entry.Version > peer.Durable)
@@ -625,8 +651,13 @@ internal sealed class Replication : IEntryWriter
         _deferred.Clear();
         _writing.Clear();
         _store.Erasure?.Undo.OnCommitted(CommittedTo);
+        if (NotesAcknowledged && !_state.IsRemoved)
+        {
+            _store.NoteAcknowledged(CommittedTo);
+        }
+
         CommittedTo = PgVersion.Zero;
-        _durableHere = _told = _lastKept = PgVersion.Zero;
+        _durableHere = _told = _lastKept = _noted.Version = PgVersion.Zero;
     }
 
     /// <summary>Asserts what must hold between events.</summary>

@@ -184,6 +184,7 @@ internal sealed class GroupReport
             Proof = _receipts.Proof,
             LostObjects = _store.Losses.Count,
             LostLog = _state.History.LostLog,
+            OutdatedObjects = _state.History.Outdated.CountIn(_state),
         };
     }
 

@@ -50,8 +50,34 @@ internal sealed class LossReport(IGroupEnvironment host, GroupState state, LossI
             json.WriteEndObject();
         }
 
+        isCut |= WriteOutdated(json);
         json.WriteEndArray();
         json.WriteBoolean("lost_is_cut", isCut);
+    }
+
+    // Returns whether the names leave open what is lost. The name of a record does not tell whom its loss concerns.
+    private bool WriteOutdated(Utf8JsonWriter json)
+    {
+        bool isCut = state.History.Outdated.IsCut;
+        foreach (ObjectId head in state.History.Outdated.Heads.Where(head => state.Holds(head.Hash)))
+        {
+            isCut |= !VolumeObjects.TryParseData(head.Name, out _);
+            json.WriteStartObject();
+            json.WriteString("object", head.Name);
+
+            // An older object map would hide objects, so the repair of lost maps has to fill it.
+            json.WriteBoolean("given_up", head.Name.StartsWith(VolumeObjects.MapPrefix, StringComparison.Ordinal));
+            json.WriteBoolean("outdated", true);
+            json.WriteNumber("after_snapshot", 0);
+            json.WriteStartArray("ranges");
+            json.WriteStartObject();
+            json.WriteNumber("offset", 0);
+            json.WriteEndObject();
+            json.WriteEndArray();
+            json.WriteEndObject();
+        }
+
+        return isCut;
     }
 
     private IEnumerable<(ObjectId Id, LostRanges Lost, bool IsGivenUp)> List() =>
