@@ -206,6 +206,14 @@ public sealed class ClusterMap
     /// <summary>Whether other OSDs should lead and serve reads in place of this one.</summary>
     public bool IsSick(OsdId id) => SickMarkOf(id)?.State == SickState.Sick;
 
+    /// <summary>Whether a pool does without a sick OSD, which other pools may still use. Such an OSD is in neither the
+    /// up set nor the acting set of the pool's PGs. It keeps its copies, and answers questions about them.</summary>
+    public bool IsLeftOut(OsdId id, long pool) => SickMarks.Count > 0 && PoolsWithout(id).Contains(pool);
+
+    /// <summary>The ids of the pools of which an OSD <see cref="IsLeftOut"/>.</summary>
+    public IReadOnlyList<long> PoolsWithout(OsdId id) =>
+        Level >= FormatLevel.LeftPools && SickMarkOf(id) is { State: SickState.Sick } mark ? mark.LeftPools : [];
+
     /// <summary>Whether a PG may serve with these members: <see cref="PoolInfo.MinSizeToRead"/> of them, and one at
     /// each site that is required.</summary>
     public bool AreEnough(PoolInfo pool, OsdId[] members) =>
@@ -344,6 +352,15 @@ public sealed class ClusterMap
             {
                 changed.Add(id);
             }
+        }
+
+        if (increment.Configuration.Keys.Any(SickMark.IsKey) || increment.Osds.Count > 0)
+        {
+            changed.UnionWith(
+                from osd in SickMarks.Keys.Concat(before.SickMarks.Keys)
+                where !PoolsWithout(osd).SequenceEqual(before.PoolsWithout(osd))
+                select osd.Value
+            );
         }
 
         bool isAlike = changed.Count == 0 && increment.PgTemp.Count == 0 && increment.UpmapItems.Count == 0;
@@ -547,7 +564,7 @@ public sealed class ClusterMap
             pool.Encode(writer, form);
         }
 
-        MapCodec.WritePgTemp(writer, PgTemp);
+        MapCodec.WritePgTemp(writer, form < FormatLevel.LeftPools ? Placement.SpellOut(this) : PgTemp);
         MapCodec.WriteUpmap(writer, UpmapItems);
         writer.WriteInt32(Blocklist.Count);
         foreach ((ulong client, Fence fence) in Blocklist.OrderBy(entry => entry.Key))

@@ -185,6 +185,13 @@ public static class FormatLevel
     /// older ones would leave stale.</summary>
     public const byte ClusterTime = NamedLosses;
 
+    /// <summary>A sick OSD may be left out of some pools, which older daemons would place otherwise; and its mark may
+    /// name a disk that fails.</summary>
+    public const byte LeftPools = NamedLosses;
+
+    /// <summary>OSDs send each other the disk blocks of compressed pieces; older ones would not answer.</summary>
+    public const byte PackedBlocks = NamedLosses;
+
     /// <summary>OSDs take the order to check their stores' own files; older ones would refuse it.</summary>
     public const byte StoreScrubs = NamedLosses;
 

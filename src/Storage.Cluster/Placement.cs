@@ -74,15 +74,29 @@ public static class Placement
 
     internal static PgMapping Compute(ClusterMap map, PoolInfo pool, PoolPlacement placement, PgId group)
     {
-        OsdId[] up = KeepUp(map, Assign(map, pool, placement, group, stackalloc int[MostCopies]));
+        OsdId[] up = KeepUp(map, pool.Id, Assign(map, pool, placement, group, stackalloc int[MostCopies]));
         if (!map.PgTemp.TryGetValue(group, out OsdId[]? temp))
         {
             return new PgMapping(up, up);
         }
 
-        OsdId[] acting = Array.FindAll(temp, map.IsUp);
+        OsdId[] acting = Serving(map, pool.Id, temp);
         return new PgMapping(up, acting.Length > 0 ? acting : up);
     }
+
+    /// <summary>The exceptions by which a client finds the acting sets, if it does not know that sick OSDs are left out
+    /// of pools.</summary>
+    internal static IEnumerable<KeyValuePair<PgId, OsdId[]>> SpellOut(ClusterMap map) =>
+        map.PgTemp.SetItems(
+            from pool in map.SickMarks.Keys.Where(map.IsUp).SelectMany(map.PoolsWithout).Distinct()
+            from seed in Enumerable.Range(0, map.FindPool(pool)?.PgCount ?? 0)
+            let id = new PgId(pool, (uint)seed)
+            where map.AssignedTo(id).Concat(map.PgTemp.GetValueOrDefault(id) ?? []).Any(osd => map.IsLeftOut(osd, pool))
+            select KeyValuePair.Create(id, map.Locate(id).Acting)
+        );
+
+    private static OsdId[] Serving(ClusterMap map, long pool, OsdId[] osds) =>
+        Array.FindAll(osds, osd => map.IsUp(osd) && !map.IsLeftOut(osd, pool));
 
     private static void ApplyUpmap(ClusterMap map, Span<int> raw, (OsdId From, OsdId To)[] items)
     {
@@ -100,12 +114,12 @@ public static class Placement
         }
     }
 
-    private static OsdId[] KeepUp(ClusterMap map, ReadOnlySpan<int> raw)
+    private static OsdId[] KeepUp(ClusterMap map, long pool, ReadOnlySpan<int> raw)
     {
         var up = new List<OsdId>(raw.Length);
         foreach (int osd in raw)
         {
-            if (osd != CrushMap.ItemNone && map.IsUp(new OsdId(osd)))
+            if (osd != CrushMap.ItemNone && map.IsUp(new OsdId(osd)) && !map.IsLeftOut(new OsdId(osd), pool))
             {
                 up.Add(new OsdId(osd));
             }

@@ -41,7 +41,11 @@ public static class PlacementChanges
         {
             OsdInfo? old = before.FindOsd(new OsdId(i)),
                 now = after.FindOsd(new OsdId(i));
-            if (old?.IsUp != now?.IsUp || old?.Weight != now?.Weight)
+            if (
+                old?.IsUp != now?.IsUp
+                || old?.Weight != now?.Weight
+                || !before.PoolsWithout(new OsdId(i)).SequenceEqual(after.PoolsWithout(new OsdId(i)))
+            )
             {
                 return true;
             }

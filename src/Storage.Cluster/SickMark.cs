@@ -16,6 +16,9 @@ public enum SickCause
 
     /// <summary>Its network drops large frames or all, so that no data passes.</summary>
     BlockedLink,
+
+    /// <summary>One of its devices fails reads again and again, or has ended the OSD more than once.</summary>
+    FailingDisk,
 }
 
 /// <summary>What a <see cref="SickMark"/> means at present.</summary>
@@ -34,9 +37,10 @@ public enum SickState
 
 /// <summary>
 /// The monitors' verdict on an OSD that runs but harms its PGs. It is an entry of the map's settings, so it outlives
-/// leaders and changes nothing in how clients place objects:
+/// leaders:
 /// <code>
 /// sick/osd/N = STATE CAUSE UUID STRIKES ENDS EVIDENCE
+/// sick/osd/N = STATE CAUSE UUID STRIKES ENDS [POOL,POOL,…] EVIDENCE      (from format level 7 on)
 /// </code>
 /// </summary>
 /// <param name="State">What it means at present.</param>
@@ -48,6 +52,10 @@ public enum SickState
 public sealed record SickMark(SickState State, SickCause Cause, Guid Uuid, int Strikes, long Ends, string Evidence)
 {
     private const string Section = "sick/osd/";
+
+    /// <summary>The ids of the pools whose PGs do without the OSD while it is sick, as if it were down; ascending.
+    /// </summary>
+    public IReadOnlyList<long> LeftPools { get; init; } = [];
 
     /// <summary>The name of an OSD's entry in <see cref="ClusterMap.Configuration"/>.</summary>
     public static string KeyOf(OsdId osd) => string.Create(CultureInfo.InvariantCulture, $"{Section}{osd.Value}");
@@ -64,12 +72,20 @@ public sealed record SickMark(SickState State, SickCause Cause, Guid Uuid, int S
         && Guid.TryParse(words[2], out Guid uuid)
         && int.TryParse(words[3], NumberStyles.None, CultureInfo.InvariantCulture, out int strikes)
         && long.TryParse(words[4], NumberStyles.None, CultureInfo.InvariantCulture, out long ends)
-            ? new SickMark(state, cause, uuid, strikes, ends, evidence)
+            ? new SickMark(state, cause, uuid, strikes, ends, evidence).WithPoolsOfEvidence()
             : null;
 
     /// <summary>The value of its entry.</summary>
     public string Encode() =>
-        string.Create(CultureInfo.InvariantCulture, $"{State} {Cause} {Uuid} {Strikes} {Ends} {Evidence}");
+        string.Create(CultureInfo.InvariantCulture, $"{State} {Cause} {Uuid} {Strikes} {Ends} ")
+        + (LeftPools.Count > 0 ? $"[{string.Join(',', LeftPools)}] " : "")
+        + Evidence;
+
+    /// <inheritdoc/>
+    public bool Equals(SickMark? other) => Encode() == other?.Encode();
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => Uuid.GetHashCode();
 
     internal static Dictionary<OsdId, SickMark> ReadAll(IEnumerable<KeyValuePair<string, string>> settings)
     {
@@ -88,4 +104,20 @@ public sealed record SickMark(SickState State, SickCause Cause, Guid Uuid, int S
 
         return marks;
     }
+
+    // Clients of release 1.5 take the list for a part of the evidence.
+    private SickMark WithPoolsOfEvidence() =>
+        Evidence.Split(' ', 2) is [['[', .. var list, ']'], var rest]
+            ? this with
+            {
+                Evidence = rest,
+                LeftPools =
+                [
+                    .. list.Split(',')
+                        .Select(id =>
+                            long.TryParse(id, NumberStyles.None, CultureInfo.InvariantCulture, out long pool) ? pool : 0
+                        ),
+                ],
+            }
+            : this;
 }

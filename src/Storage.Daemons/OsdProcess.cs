@@ -189,6 +189,10 @@ public sealed class OsdProcess(
                     {
                         context.Warn($"{context.Name} has ended, the other daemons go on: {failure.Message}");
                     }
+                    else if (_store.Failure is not null)
+                    {
+                        _thread.Loop.Schedule(OsdDaemon.LastReportTime, _ => joining.Fail(failure), null);
+                    }
                     else
                     {
                         joining.Fail(failure);

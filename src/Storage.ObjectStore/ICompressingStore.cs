@@ -14,7 +14,29 @@ public interface ICompressingStore
     /// <param name="settings">The algorithm, or none, and when it is worth it.</param>
     /// <exception cref="ArgumentOutOfRangeException">The ratio or the level is none.</exception>
     void SetCompression(long pool, CompressionSettings settings);
+
+    /// <summary>Reads the sound disk blocks of the compressed pieces in which some blocks of an object lie. Another
+    /// store that has compressed the same data in the same way can mend its piece with them.</summary>
+    /// <param name="collection">The collection.</param>
+    /// <param name="id">The object, which need not exist.</param>
+    /// <param name="blocks">Numbers of blocks; those that are not compressed are left out.</param>
+    /// <returns>Each disk block once, with the first of the numbers that lies in its piece. Completes on the
+    /// loop.</returns>
+    Task<List<PackedBlock>> ReadPackedAsync(CollectionId collection, ObjectId id, IReadOnlyList<uint> blocks);
+
+    /// <summary>Writes over the bad disk blocks of an object's compressed pieces, where an offered one has the checksum
+    /// that belongs there. So no content changes, and clones that share the piece are mended too.</summary>
+    /// <param name="collection">The collection.</param>
+    /// <param name="id">The object, which need not exist.</param>
+    /// <param name="offered">What <see cref="ReadPackedAsync"/> has returned in any store.</param>
+    /// <returns>How many disk blocks were written, durably. Completes on the loop.</returns>
+    Task<int> MendPackedAsync(CollectionId collection, ObjectId id, IReadOnlyList<PackedBlock> offered);
 }
+
+/// <summary>A disk block of a compressed piece.</summary>
+/// <param name="Block">The number of a block of the object that lies in the piece.</param>
+/// <param name="Content">The 4 KiB as they are on the disk.</param>
+public readonly record struct PackedBlock(uint Block, ReadOnlyMemory<byte> Content);
 
 /// <summary>How large writes to a pool are stored.</summary>
 /// <param name="Algorithm">The algorithm.</param>

@@ -145,6 +145,10 @@ public sealed partial class OsdDaemon
         );
     }
 
+    /// <summary>For how long the loop should go on after <see cref="Failed"/>, so that a last report reaches the
+    /// monitors. The daemon serves nobody meanwhile.</summary>
+    public static TimeSpan LastReportTime { get; } = TimeSpan.FromMilliseconds(100);
+
     /// <summary>Raised once when the daemon cannot go on: its disk failed. The process must end.</summary>
     public event Action<Exception>? Failed;
 
@@ -208,7 +212,7 @@ public sealed partial class OsdDaemon
             ?? throw new InvalidOperationException("the disk is not formatted as an OSD");
         _state.StartedAt = _state.Now;
         _state.IsRunning = true;
-        _state.Store.Failed += Fail;
+        _state.Store.Failed += OnStoreFailed;
         _maps.Load();
         _maps.Losses.Load(Id, _maps.DiskSince == Epoch.None ? Epoch.None : _state.Epoch);
         _splits.Load();
@@ -272,13 +276,19 @@ public sealed partial class OsdDaemon
     /// <summary>Ends at once, as a crash would: no goodbye. Connections close.</summary>
     public void Kill()
     {
+        End();
+        _monitor.Close();
+    }
+
+    private void End()
+    {
         if (!IsRunning)
         {
             return;
         }
 
         _state.IsRunning = false;
-        _state.Store.Failed -= Fail;
+        _state.Store.Failed -= OnStoreFailed;
         _tickTimer?.Cancel();
         _listener?.Dispose();
         foreach (PlacementGroup group in _groups.All)
@@ -286,13 +296,25 @@ public sealed partial class OsdDaemon
             group.Stop();
         }
 
-        _monitor.Close();
         _tiers.Close();
         _peers.Close();
         _accepted.Close();
         _inbound.Clear();
         _inbox.DropHeld();
         _clients.DropHeld();
+    }
+
+    // The monitors count such ends, and keep an OSD away from clients that has one after the other.
+    private void OnStoreFailed(Exception error)
+    {
+        if (IsRunning)
+        {
+            Log.Failed(_state.Logger, error, Id);
+            _reports.SendFailure(error);
+            End();
+            _state.Loop.Schedule(LastReportTime, static link => ((MonitorLink)link!).Close(), _monitor);
+            Failed?.Invoke(error);
+        }
     }
 
     private void Fail(Exception error)

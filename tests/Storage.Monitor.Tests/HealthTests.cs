@@ -72,6 +72,8 @@ public sealed class HealthTests
             { "OSD_DATABASE_LOW", "osd.1 on host host1 has 2.0 GiB left for its database, which takes 100 MiB of" },
             { "OSD_DATABASE_FULL", "it is marked down when the other copies can go on" },
             { "OSD_DISK_FAILING", "/dev/sdb on host host1 (Disk 20, serial Z1), under osd.1: 8 bad sectors" },
+            { "OSD_DISK_ERRORS", "osd.1 on host host1: its data device is ill" },
+            { "OSD_STORE_DAMAGED", "osd.1 on host host1: the superblock: wrong content" },
             { "OSD_DISK_HUNG", "osd.1 on host host1: its data device is ill" },
             { "OSD_DISK_SLOW", "osd.1 on host host1: its data device is ill" },
             { "OSD_READ_CACHE_FAILING", "osd.1 on host host1 reads from its data disk instead" },
@@ -160,7 +162,7 @@ public sealed class HealthTests
         Report(state);
         PgView view = _core.Leader.Statistics.Views(_core.Map, _core.Now, TimeSpan.FromMinutes(1)).First();
         PgStatistics report = view.Report! with { Proof = view.Report.Proof with { State = ProofState.CopiesMissing } };
-        Assert.Equal(text, Proofs.Of(view with { Report = report }).Unknown);
+        Assert.Equal(text, Proofs.Of(view with { Report = report }, _core.Leader.Statistics).Unknown);
     }
 
     [Fact]
@@ -191,6 +193,7 @@ public sealed class HealthTests
             "MON_DISK_SLOW",
             "MON_FORKED",
             "MON_STATE_OLD",
+            "MON_STORE_DAMAGED",
             "NETWORK_LINK_BAD",
             "OSD_MAP_FORKED",
         ];
@@ -589,6 +592,20 @@ public sealed class HealthTests
                         : code == "OSD_BACKFILLFULL" ? 91
                         : 96
                 );
+                break;
+            case "OSD_STORE_DAMAGED":
+                Disk();
+                _core.Leader.HandleStatistics(
+                    _core.Leader.Statistics.Of(new OsdId(1))! with
+                    {
+                        Faults = new StoreFaults { Damage = "the superblock: wrong content" },
+                    },
+                    _core.Now
+                );
+                break;
+            case "OSD_DISK_ERRORS":
+                _core.Leader.Sick.Suspect(new OsdId(1), SickCause.FailingDisk, "its data device is ill", _core.Now);
+                _core.Pass(1);
                 break;
             case "OSD_DISK_HUNG":
             case "OSD_DISK_SLOW":

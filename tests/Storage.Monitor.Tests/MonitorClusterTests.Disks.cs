@@ -85,6 +85,26 @@ public sealed partial class MonitorClusterTests
         Assert.Contains("has hung", HealthDetail("MON_DISK_SLOW"), StringComparison.Ordinal);
     }
 
+    [Fact]
+    [Trait("Length", "long")]
+    public void AllMonitorsCheckTheirFilesWhenAskedAndEachHour()
+    {
+        GiveDisks();
+        Node other = _nodes.First(node => node != Leader());
+        other.Disk!.Damage = "monitor.json is missing";
+        Assert.Equal(_nodes.Count, Order(ScrubKind.Stores).Instructed.Count);
+        Wait(3);
+        Assert.Empty(Order(ScrubKind.StoresUnderWay).Instructed);
+        Assert.Matches($"^mon.{other.Daemon!.Name} .*monitor.json is missing", HealthDetail("MON_STORE_DAMAGED"));
+
+        other.Disk.Damage = null;
+        Wait(3600);
+        Assert.Empty(HealthDetail("MON_STORE_DAMAGED"));
+
+        PgScrubReply Order(ScrubKind kind) =>
+            Ask(Leader()!, "PgScrub", new PgScrubRequest { All = true, Kind = kind }, PgScrubReply.Parser);
+    }
+
     private void GiveDisks()
     {
         _nodes.ForEach(Kill);
@@ -98,6 +118,8 @@ public sealed partial class MonitorClusterTests
         public TimeSpan Delay { get; set; }
 
         public bool IsFull { get; set; }
+
+        public string? Damage { get; set; }
 
         public void Run(Action work, Action<Exception?> done)
         {

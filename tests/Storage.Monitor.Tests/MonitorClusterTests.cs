@@ -567,6 +567,7 @@ public sealed partial class MonitorClusterTests : IDisposable
             node.Options with
             {
                 DiskWorker = node.Disk,
+                CheckOtherFiles = findings => findings.Check("its configuration", () => node.Disk?.Damage),
             },
             new Random((int)(node.Options.Id + (1000 * (node.Instance - 1)))), // it names its requests by this
             node.Clock ??= new SteppedClock(_loop.TimeProvider)

@@ -15,7 +15,9 @@ public sealed class SickDiskTests
 
     private readonly DeviceFigures[] _disks = [s_sound, s_sound, s_sound, s_sound];
     private readonly Dictionary<int, TimeSpan> _hungSince = [];
+    private readonly ulong[] _instances = [100, 100, 100, 100];
     private readonly HashSet<int> _running = [0, 1, 2, 3];
+    private readonly Dictionary<int, StoreFaults> _faults = []; // for the next report
     private CoreHarness _core = NewCluster(FormatLevel.Newest);
 
     private int[] Down => [.. _core.Map.Osds.Where(osd => !osd.IsUp).Select(osd => osd.Id.Value)];
@@ -56,10 +58,13 @@ public sealed class SickDiskTests
         Hang(0, 1, 2, 3);
         Pass(40);
         Assert.EndsWith("most disks of the cluster stall too", Detail("OSD_DISK_HUNG"));
+        Assert.DoesNotContain(Findings().SelectMany(found => found.Detail), line => line.Contains("replace"));
         Array.ForEach([0, 1, 2], osd => _hungSince.Remove(osd));
         Pass(3);
         _hungSince.Clear();
-        Pass(15);
+        Pass(2);
+        Assert.DoesNotContain(Findings().SelectMany(found => found.Detail), line => line.Contains("replace"));
+        Pass(13);
         Assert.Empty(_core.Map.SickMarks);
         Assert.Empty(Findings());
     }
@@ -151,6 +156,141 @@ public sealed class SickDiskTests
         Assert.EndsWith("would have no redundancy left", Detail("OSD_DISK_SLOW"));
     }
 
+    [Fact]
+    public void AFragilePoolKeepsASlowDiskOnlyForItself()
+    {
+        AddFragilePool();
+        _disks[2] = s_crawling;
+        Pass(60);
+        Assert.Empty(Down);
+        Assert.Equal(["fragile"], PoolsOn(2));
+        Assert.Contains("set aside in all pools but fragile, whose writes wait for it", Detail("OSD_DISK_SLOW"));
+
+        // A client of release 1.5 finds the same members, and so does one that decodes the whole map.
+        foreach (byte level in (byte[])[FormatLevel.SickDisks, FormatLevel.Newest])
+        {
+            ClusterMap told = ClusterMap.Decode(_core.Map.Encode(level));
+            Assert.All(Groups(), group => Assert.Equal(_core.Map.Locate(group).Acting, told.Locate(group).Acting));
+        }
+
+        ClusterMap before = _core.Map;
+        _disks[2] = s_sound;
+        Pass(60);
+        Assert.Equal(["fragile", "p"], PoolsOn(2));
+        Assert.Contains(PlacementChanges.Between(before, _core.Map), group => group.Pool == 1);
+        Assert.Empty(Findings());
+    }
+
+    [Fact]
+    public void APoolRecallsTheDiskThatItHasLeftWhenAnotherDies()
+    {
+        AddFragilePool();
+        _disks[2] = s_crawling;
+        Pass(60);
+        _core.Elect();
+        Pass(20);
+        Assert.Equal(["fragile"], PoolsOn(2));
+        _running.Remove(0);
+        _core.Report(by: 1, target: 0, refused: true);
+        Pass(3);
+        Assert.Equal(["fragile", "p"], PoolsOn(2));
+    }
+
+    [Fact]
+    public void ADiskThatIsLongLeftOutIsMarkedOutAndInAgainWhenItIsSound()
+    {
+        AddFragilePool();
+        _disks[2] = s_crawling;
+        Pass(60);
+        Assert.True(_core.Osd(2).IsIn);
+        Pass((int)_core.Leader.Policy.DownOutInterval.TotalSeconds);
+        Assert.False(_core.Osd(2).IsIn);
+        _disks[2] = s_sound;
+        Pass(60);
+        Assert.True(_core.Osd(2) is { IsIn: true, IsUp: true });
+    }
+
+    [Fact]
+    public void AHungDiskThatAFragilePoolRecallsStaysOutOfTheOthers()
+    {
+        AddFragilePool(minSize: 2);
+        Hang(2);
+        Pass(20);
+        Assert.Equal([2], Down);
+        _hungSince.Clear();
+        Pass(5);
+        Assert.Equal(["fragile"], PoolsOn(2));
+        Pass(30);
+        Assert.Equal(["fragile", "p"], PoolsOn(2));
+    }
+
+    [Theory]
+    [InlineData(1, 0, 1, 12, "failed 1")] // always
+    [InlineData(1, 0, 50, 10, "failed 10 reads in 450 s")] // now and then
+    [InlineData(1, 0, 90, 20, null)] // less than one in a minute
+    [InlineData(200, 0, 1, 3, null)] // a scratch
+    [InlineData(0, 1, 20, 3, "could not read 3 places that it had just written anew")]
+    [InlineData(0, 1, 20, 2, null)]
+    public void ADiskWhoseReadsKeepFailingIsSetAside(int reads, int repairs, int pause, int times, string? evidence)
+    {
+        for (int round = 0; round < times; round++)
+        {
+            Pass(pause - 1);
+            _faults[2] = new StoreFaults { FailedReads = reads, FailedRepairs = repairs };
+            Pass(1);
+        }
+
+        Pass(2);
+        Assert.Equal(evidence is null ? [] : [2], Down);
+        if (evidence is not null)
+        {
+            Assert.Contains($"its data device /dev/sd2 Z2 {evidence}", Detail("OSD_DISK_ERRORS"));
+            Pass(40);
+        }
+
+        Assert.Empty(Findings());
+    }
+
+    [Fact]
+    public void BeforeTheUpgradeIsFinishedTheMarkOfAFailingDiskIsOneThatOlderMonitorsRead()
+    {
+        _core = NewCluster(FormatLevel.SickDisks);
+        _faults[2] = new StoreFaults { FailedRepairs = 3 };
+        Pass(3);
+        Assert.Equal([2], Down);
+        Assert.True(_core.Map.SickMarkOf(new OsdId(2)) is { Cause: SickCause.SlowDisk, LeftPools: [] });
+        Assert.Contains("written anew", Detail("OSD_DISK_ERRORS"));
+    }
+
+    [Fact]
+    public void AnOsdThatItsStoreEndsAgainGetsNoPgWhenItIsRestarted()
+    {
+        EndAndRestart(101);
+        Assert.Equal(["p"], PoolsOn(2));
+        Assert.Empty(_core.Map.SickMarks);
+
+        for (ulong instance = 102; instance < 110; instance++)
+        {
+            EndAndRestart(instance);
+            Assert.Empty(PoolsOn(2));
+        }
+
+        Assert.Contains("ends the OSD (journal write: EIO)", Detail("OSD_DISK_ERRORS"));
+
+        void EndAndRestart(ulong instance)
+        {
+            _faults[2] = new StoreFaults { Failure = "journal write: EIO" };
+            Pass(1);
+            _running.Remove(2);
+            _core.Report(by: 1, target: 2, refused: true);
+            Pass(3);
+            _instances[2] = instance;
+            _running.Add(2);
+            _core.Boot(2, instance);
+            _core.Pass(0.5);
+        }
+    }
+
     [Theory]
     [InlineData(5, 900, 5, 300)] // all are overloaded
     [InlineData(120, 800, 60, 10)] // twice the work has filled its queue
@@ -207,6 +347,36 @@ public sealed class SickDiskTests
         return figures;
     }
 
+    private void AddFragilePool(uint minSize = 1) =>
+        Assert.True(
+            _core
+                .Admin(
+                    "PoolCreate",
+                    new PoolCreateRequest
+                    {
+                        Name = "fragile",
+                        PgNum = 16,
+                        Size = 2,
+                        MinSize = minSize,
+                    }
+                )
+                .Refusal.IsNone
+        );
+
+    private IEnumerable<PgId> Groups() =>
+        _core.Map.Pools.SelectMany(pool =>
+            Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed))
+        );
+
+    private string[] PoolsOn(int osd) =>
+        [
+            .. Groups()
+                .Where(group => _core.Map.Locate(group).Acting.Contains(new OsdId(osd)))
+                .Select(group => _core.Map.FindPool(group.Pool)!.Name)
+                .Distinct()
+                .Order(),
+        ];
+
     private void Hang(params int[] osds) => Array.ForEach(osds, osd => _hungSince[osd] = _core.Now);
 
     private Refusal Trust(int osd) => _core.Admin("OsdTrust", new OsdIdsRequest { Osds = { osd } }).Refusal;
@@ -233,7 +403,7 @@ public sealed class SickDiskTests
                 _core.Leader.HandleStatistics(OsdStatistics.Decode(wire.WrittenSpan), _core.Now);
                 if (!_hungSince.ContainsKey(osd))
                 {
-                    _core.Boot(osd, 100);
+                    _core.Boot(osd, _instances[osd]);
                 }
             }
 
@@ -245,8 +415,7 @@ public sealed class SickDiskTests
     {
         PgStatistics[] groups =
         [
-            .. from seed in Enumerable.Range(0, 16)
-            let id = new PgId(1, (uint)seed)
+            .. from id in Groups()
             let mapping = _core.Map.Locate(id)
             where mapping.Primary.Value == osd
             select new PgStatistics(id, "active+clean", mapping.Up, mapping.Acting, default, 0, 0, 0, 0, 0, 0),
@@ -256,6 +425,7 @@ public sealed class SickDiskTests
         return new OsdStatistics(new OsdId(osd), _core.Map.Epoch, 100, 10, 0, 0, 0, 0, 0, 0, 0, groups)
         {
             Database = new DatabaseSpace(0, 0, 1L << 40, DatabaseState.Ample),
+            Faults = _faults.Remove(osd, out StoreFaults? faults) ? faults : StoreFaults.None,
             Devices = [new DeviceReport(DeviceRole.Data, $"/dev/sd{osd} Z{osd}", figures, stall)],
         };
     }

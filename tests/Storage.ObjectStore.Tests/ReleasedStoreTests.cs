@@ -45,6 +45,7 @@ public sealed class ReleasedStoreTests : IDisposable
                 BlockDevices.Open(loop, Path.Combine(folder, "block")),
                 Path.Combine(folder, "db")
             );
+            Assert.Empty((await store.ScrubAsync(_ => Task.CompletedTask))!.Damaged);
             first(store);
             var problems = new List<string>();
             report = await store.CheckAsync(readData: true, repair: false, problems.Add);

@@ -20,6 +20,9 @@ internal sealed class DiskStores(int count) : IDisposable
         InlineCompression = true,
     };
     private readonly string _folder = Directory.CreateTempSubdirectory("stores-").FullName;
+    private readonly BlockFile[] _files = new BlockFile[count];
+
+    public string FolderOf(int osd) => Path.Combine(_folder, $"{osd}");
 
     public DiskObjectStore[] All { get; } = new DiskObjectStore[count];
 
@@ -40,15 +43,25 @@ internal sealed class DiskStores(int count) : IDisposable
         return store;
     }
 
+    /// <summary>Flips a bit on an OSD's disk, in the middle of some bytes.</summary>
+    public void Spoil(int osd, ReadOnlySpan<byte> bytes)
+    {
+        BlockFile file = _files[osd];
+        PageBuffer image = BufferPool.Shared.Rent(8 << 20);
+        BufferSegment all = image.Slice(0, 8 << 20);
+        file.Read(0, all);
+        all.Span[all.Span.LastIndexOf(bytes) + (bytes.Length / 2)] ^= 1;
+        file.Write(0, all, durable: false);
+        image.Release();
+    }
+
     public DiskObjectStore Open(VirtualLoop loop, int osd)
     {
         string folder = Path.Combine(_folder, $"{osd}");
         BlockFile cache = BlockFile.Open(Path.Combine(folder, "cache"), create: true);
         cache.Allocate(4 << 20);
-        var device = new InlineDevice(loop, BlockFile.Open(Path.Combine(folder, DiskObjectStore.BlockFileName)))
-        {
-            FailsReads = () => Unreadable == osd,
-        };
+        _files[osd] = BlockFile.Open(Path.Combine(folder, DiskObjectStore.BlockFileName));
+        var device = new InlineDevice(loop, _files[osd]) { FailsReads = () => Unreadable == osd };
         return All[osd] = loop.Run(
             () =>
                 DiskObjectStore.OpenAsync(

@@ -21,12 +21,46 @@ public sealed class SickDiskSimulationTests
     }
 
     [Fact]
+    [Trait("Length", "long")]
+    public void AFragilePoolDoesNotKeepACrawlingDiskInTheOthers()
+    {
+        SimulationResult result = Run(FaultKind.CrawlingDisk, 200, "fragile");
+        Assert.Contains("check.slow_disk_named", result.Coverage.Keys);
+        Assert.Equal(1, result.Coverage["mon.set_aside_in_pools"]);
+    }
+
+    [Fact]
+    [Trait("Length", "long")]
+    public void AnOsdThatItsDiskEndsAgainIsKeptAsideThroughItsRestarts()
+    {
+        Scenario scenario = Scenario.Load("sick") with
+        {
+            Plan = new FaultPlan([
+                .. from second in (int[])[3, 12, 21, 30]
+                select new Fault(
+                    TimeSpan.FromSeconds(second),
+                    FaultKind.WriteError,
+                    [1, 0, 0, 0],
+                    TimeSpan.FromSeconds(3)
+                ),
+            ]),
+            Duration = TimeSpan.FromSeconds(40),
+            MaxOsds = 3,
+            UpgradeShare = 0,
+        };
+        SimulationResult result = new SimulationRun(1, scenario).Execute();
+        Assert.Null(result.Failure);
+        Assert.Equal(4, result.Coverage["osd.died_of_write_error"]);
+        Assert.Equal(1, result.Coverage["mon.set_aside"]);
+    }
+
+    [Fact]
     public void AnOverloadedClusterSetsNobodyAside() =>
         Assert.DoesNotContain("mon.set_aside", Run(FaultKind.OverloadedDisks, 500).Coverage.Keys);
 
-    private static SimulationResult Run(FaultKind kind, int variant)
+    private static SimulationResult Run(FaultKind kind, int variant, string mix = "sick")
     {
-        Scenario scenario = Scenario.Load("sick") with
+        Scenario scenario = Scenario.Load(mix) with
         {
             Plan = new FaultPlan([
                 new Fault(TimeSpan.FromSeconds(3), kind, [1, variant, 0, 0], TimeSpan.FromSeconds(60)),

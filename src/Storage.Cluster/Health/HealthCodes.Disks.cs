@@ -78,6 +78,20 @@ public static partial class HealthCodes
             "Run `storage osd out N` for its OSDs while the disk can still be read, and then replace it."
         );
 
+    public static HealthCode OsdDiskErrors { get; } =
+        s_disks.Warning(
+            "OSD_DISK_ERRORS",
+            """
+            A device of an OSD keeps failing reads, cannot read what was just repaired, or has ended the OSD more than
+            once by failing a write. The monitors [set the OSD aside](../operate/operations.md#hanging-and-slow-disks)
+            in all pools that can spare it, and the details name the others.
+            """,
+            """
+            Read the kernel's log on its host. Run `storage osd out N` and replace the disk. If you have removed another
+            cause, `storage osd trust N` takes the OSD back.
+            """
+        );
+
     public static HealthCode OsdDiskHung { get; } =
         s_disks.Warning(
             "OSD_DISK_HUNG",
@@ -96,8 +110,8 @@ public static partial class HealthCodes
             "OSD_DISK_SLOW",
             """
             A device of an OSD is far slower than the others of its class, or stalls again and again. The monitors
-            [mark the OSD down](../operate/operations.md#hanging-and-slow-disks) if its PGs can spare it, and the
-            details say why if they cannot.
+            [set the OSD aside](../operate/operations.md#hanging-and-slow-disks) in all pools that can spare it, and the
+            details name the others.
             """,
             "Run `storage osd out N` and replace the disk. If the disk is sound, `storage osd trust N` takes it back."
         );

@@ -73,7 +73,12 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
 
             if (
                 status.Checks.Any(check =>
-                    check.Is(HealthCodes.OsdDiskHung, HealthCodes.OsdDiskSlow, HealthCodes.NetworkLinkBad)
+                    check.Is(
+                        HealthCodes.OsdDiskHung,
+                        HealthCodes.OsdDiskSlow,
+                        HealthCodes.OsdDiskErrors,
+                        HealthCodes.NetworkLinkBad
+                    )
                 )
             )
             {

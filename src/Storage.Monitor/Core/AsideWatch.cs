@@ -11,16 +11,23 @@ internal sealed class AsideWatch
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(8);
 
     private HashSet<long>? _pools; // null if this leader has not seen the OSD up: then all pools count
-    private TimeSpan? _troubledSince;
+    private Dictionary<long, TimeSpan> _troubledSince = []; // by pool
+    private HashSet<long> _needing = [];
 
     /// <summary>True while a PG does not serve all its objects.</summary>
-    public bool IsTroubled => _troubledSince is not null;
+    public bool IsTroubled => _troubledSince.Count > 0;
 
     /// <summary>True if a PG may need the OSD.</summary>
-    public bool IsNeeded { get; private set; }
+    public bool IsNeeded => _needing.Count > 0;
 
     /// <summary>True if the OSD can come up without getting a PG.</summary>
     public bool IsEmptied { get; private set; }
+
+    /// <summary>True while a PG of a pool does not serve all its objects.</summary>
+    public bool IsTroubledIn(long pool) => _troubledSince.ContainsKey(pool);
+
+    /// <summary>True if a PG of a pool may need the OSD.</summary>
+    public bool IsNeededIn(long pool) => _needing.Contains(pool);
 
     /// <summary>Judges anew.</summary>
     /// <param name="map">The newest map.</param>
@@ -33,16 +40,35 @@ internal sealed class AsideWatch
         if (osd.IsUp)
         {
             _pools ??= [];
-            _pools.UnionWith(all.Where(view => view.Mapping.Acting.Contains(osd.Id)).Select(view => view.Group.Pool));
+            _pools.UnionWith(
+                from view in all
+                where
+                    view.Mapping.Acting.Contains(osd.Id)
+                    || (
+                        map.IsLeftOut(osd.Id, view.Group.Pool)
+                        && (!osd.IsIn || map.AssignedTo(view.Group).Contains(osd.Id))
+                    )
+                select view.Group.Pool
+            );
         }
 
         PgView[] views = [.. all.Where(view => _pools?.Contains(view.Group.Pool) ?? true)];
-        bool lacksCopies = views.Any(view => view.Mapping.Acting.Length < leastMembers(map.FindPool(view.Group.Pool)!));
-        bool isTroubled =
-            lacksCopies
-            || views.Any(view => !view.Is("active") || view.Is("stale") || view.Report is { UnfoundObjects: > 0 });
-        _troubledSince = isTroubled ? _troubledSince ?? now : null;
-        IsNeeded = lacksCopies || now - _troubledSince >= s_patience;
+        HashSet<long> lacking =
+        [
+            .. from view in views
+            where view.Mapping.Acting.Length < leastMembers(map.FindPool(view.Group.Pool)!)
+            select view.Group.Pool,
+        ];
+        _troubledSince = views
+            .Where(view => !view.Is("active") || view.Is("stale") || view.Report is { UnfoundObjects: > 0 })
+            .Select(view => view.Group.Pool)
+            .Union(lacking)
+            .ToDictionary(pool => pool, pool => _troubledSince.GetValueOrDefault(pool, now));
+        _needing =
+        [
+            .. lacking,
+            .. _troubledSince.Where(pool => now - pool.Value >= s_patience).Select(pool => pool.Key),
+        ];
 
         // One that the monitors have marked out would be marked in by its boot.
         IsEmptied = osd is { IsIn: false, AutoOut: false } && views.All(view => view.Is("clean"));

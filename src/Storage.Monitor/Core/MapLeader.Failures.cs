@@ -371,7 +371,8 @@ public sealed partial class MapLeader
     internal Verdict DraftOut(MapDraft draft, OsdId id, double seconds)
     {
         if (
-            draft.FindOsd(id) is not { IsUp: false, IsIn: true } osd
+            draft.FindOsd(id) is not { IsIn: true } osd
+            || (osd.IsUp && draft.Base.PoolsWithout(id).Count == 0)
             || (draft.Flags & ClusterFlags.NoOut) != 0
             || IsInMaintenance(draft.GetConfiguration, id)
         )
@@ -406,7 +407,7 @@ public sealed partial class MapLeader
         }
 
         _inCounts.MarkOut(osd);
-        draft.Log(EventLevel.Warn, _name, $"{id} is marked out: down for {seconds:0} s");
+        draft.Log(EventLevel.Warn, _name, $"{id} is marked out: {(osd.IsUp ? "set aside" : "down")} for {seconds:0} s");
         return Verdict.Drafted;
     }
 

@@ -117,7 +117,7 @@ public sealed partial class MapLeader
         {
             _lastSeen[statistics.Osd.Value] = now;
             Statistics.Record(statistics, map, now);
-            Sick.Record(statistics, map);
+            Sick.Record(statistics, map, now);
         }
     }
 

@@ -5,9 +5,14 @@ using Storage.Monitor.Status;
 
 namespace Storage.Monitor.Sickness;
 
-/// <summary>The health checks of disks that hang or crawl, and their words.</summary>
+/// <summary>The health checks of disks that hang, crawl or fail, and their words.</summary>
 internal static class SickDiskHealth
 {
+    /// <summary>What to do about disks that stall together.</summary>
+    public const string CommonRemedy =
+        "most disks stall at once, so look for what they share: a frozen file system, a snapshot or an overload of the "
+        + "machine, or storage under all of them. They go on by themselves when that ends";
+
     /// <summary>Adds the findings.</summary>
     /// <param name="findings">Where to.</param>
     /// <param name="sick">The sick OSDs.</param>
@@ -21,6 +26,12 @@ internal static class SickDiskHealth
             "a disk that is far slower than its peers",
             "move its data away ('storage osd out N') and "
         );
+        Add(
+            HealthCodes.OsdDiskErrors,
+            SickCause.FailingDisk,
+            "a disk that fails again and again",
+            "move its data away ('storage osd out N') and "
+        );
 
         void Add(HealthCode code, SickCause cause, string what, string first)
         {
@@ -30,8 +41,10 @@ internal static class SickDiskHealth
                 code,
                 $"{HealthReport.Plural(osds.Length, "osd")} with {what}",
                 [.. osds.Select(one => $"{one.Osd}{onHost(one.Osd)}: {one.Evidence}; {one.Consequence}")],
-                $"read the kernel's log on the host; if the disk is at fault, {first}replace it ('storage osd replace "
-                    + "N'); if it is sound, 'storage osd trust N' takes it back at once"
+                osds.All(one => one.IsCommon)
+                    ? CommonRemedy
+                    : $"read the kernel's log on the host; if the disk is at fault, {first}replace it ('storage osd "
+                        + "replace N'); if it is sound, 'storage osd trust N' takes it back at once"
             );
         }
     }
@@ -58,6 +71,6 @@ internal static class SickDiskHealth
                 + $"about {Math.Max(1, usual.TotalMilliseconds):0} ms"
         );
 
-    private static string NameOf(DeviceReport device) =>
+    public static string NameOf(DeviceReport device) =>
         $"its {device.Role.ToString().ToLowerInvariant()} device {device.Name}".TrimEnd();
 }

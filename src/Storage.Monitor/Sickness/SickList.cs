@@ -11,6 +11,9 @@ internal sealed record SickOsd(OsdId Osd, SickCause Cause, string Evidence, stri
 {
     /// <summary>False once the symptom has ended, while the OSD is still on probation.</summary>
     public bool IsAcute { get; init; } = true;
+
+    /// <summary>True if most disks stall with it, so that the cause is likely one that they share.</summary>
+    public bool IsCommon { get; init; }
 }
 
 /// <summary>The sick OSDs, as <see cref="SickOsds"/> last judged them.</summary>

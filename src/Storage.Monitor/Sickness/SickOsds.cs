@@ -8,7 +8,8 @@ namespace Storage.Monitor.Sickness;
 /// <summary>
 /// Decides what happens to OSDs that run but harm their PGs. Detectors say whom they suspect. This class gives such an
 /// OSD a <see cref="SickMark"/>, and sets it aside: it marks the OSD down, and keeps it down until it has been sound
-/// for a while or a PG needs it. All but the marks is soft state.
+/// for a while or a PG needs it. An OSD with a sick disk that some pools need is left out of the others. All but the
+/// marks is soft state.
 /// </summary>
 /// <param name="leader">Has the map and the reports.</param>
 /// <param name="name">This monitor's name in the cluster log.</param>
@@ -25,10 +26,15 @@ internal sealed class SickOsds(MapLeader leader, string name)
     private readonly SortedDictionary<OsdId, Suspicion> _suspicions = [];
     private readonly HungDisks _hung = new(leader);
     private readonly SlowDisks _slow = new(leader);
+    private readonly FailingDisks _failing = new(leader);
     private TimeSpan _nextAt;
 
     /// <summary>Takes the report of an OSD that is in the map.</summary>
-    public void Record(OsdStatistics statistics, ClusterMap map) => _slow.Record(statistics, map);
+    public void Record(OsdStatistics statistics, ClusterMap map, TimeSpan now)
+    {
+        _slow.Record(statistics, map);
+        _failing.Record(statistics, map, now);
+    }
 
     /// <summary>Whether a device of an OSD does not answer at present.</summary>
     public bool IsHanging(OsdId osd) => _hung.Contains(osd);
@@ -62,6 +68,7 @@ internal sealed class SickOsds(MapLeader leader, string name)
     {
         _suspicions.Clear();
         _slow.Clear();
+        _failing.Clear();
         _nextAt = TimeSpan.Zero;
     }
 
@@ -83,8 +90,10 @@ internal sealed class SickOsds(MapLeader leader, string name)
         {
             OsdInfo osd = map.FindOsd(id)!;
             suspicion.Follow(map, views, osd, leader.Statistics.IsReporting(id, now), now);
+            suspicion.IsCommon = _hung.Contains(id) ? _hung.IsCommon && osd.IsUp : suspicion.IsCommon;
+            MarkOutIfLongAside(map, osd, suspicion, now);
             string consequence =
-                _hung.Contains(id) ? JudgeHanging(map, osd, suspicion, _hung.IsCommon)
+                _hung.Contains(id) ? JudgeHanging(map, osd, suspicion)
                 : suspicion.Cause != SickCause.HungDisk && suspicion.IsFresh(now)
                     ? JudgeSuspected(map, views, osd, suspicion, now)
                 : JudgeRecovering(map, osd, suspicion, now);
@@ -92,6 +101,7 @@ internal sealed class SickOsds(MapLeader leader, string name)
                 new SickOsd(id, suspicion.Cause, suspicion.Evidence, consequence)
                 {
                     IsAcute = _hung.Contains(id) || (suspicion.Cause != SickCause.HungDisk && suspicion.IsFresh(now)),
+                    IsCommon = suspicion is { IsCommon: true, Cause: SickCause.HungDisk },
                 }
             );
         }
@@ -120,6 +130,10 @@ internal sealed class SickOsds(MapLeader leader, string name)
             {
                 (inherited.Cause, inherited.Evidence) = (mark.Cause, mark.Evidence);
             }
+            else if (mark.State != SickState.Sick && map.FindOsd(id) is { IsUp: true, AutoOut: true } back)
+            {
+                RequestIn(back);
+            }
         }
 
         foreach ((OsdId id, Suspicion suspicion) in _suspicions.ToArray())
@@ -132,9 +146,9 @@ internal sealed class SickOsds(MapLeader leader, string name)
     }
 
     // No redundancy is lost by this: the PGs get nothing from that disk anyway.
-    private string JudgeHanging(ClusterMap map, OsdInfo osd, Suspicion suspicion, bool isCommon)
+    private string JudgeHanging(ClusterMap map, OsdInfo osd, Suspicion suspicion)
     {
-        if (isCommon && osd.IsUp)
+        if (suspicion.IsCommon)
         {
             return "it stays up, because most disks of the cluster stall too";
         }
@@ -169,14 +183,112 @@ internal sealed class SickOsds(MapLeader leader, string name)
             : null;
 
         // The verdict holds for that map alone, so two OSDs never go on the strength of the same copies.
-        RequestSick(map, osd, suspicion, obstacle is null ? draft => draft.Base == map && draft.IsEmpty : null);
-        return obstacle is null
-            ? "it is marked down, and comes back by itself when it is sound or a pg needs it"
-            : $"it leaves leading and reads to other OSDs, but writes wait for it, because {obstacle}";
+        if (obstacle is null)
+        {
+            RequestSick(map, osd, suspicion, draft => draft.Base == map && draft.IsEmpty);
+            return "it is marked down, and comes back by itself when it is sound or a pg needs it";
+        }
+
+        (long Pool, string? Obstacle)[] pools = JudgePools(map, views, osd, suspicion, now);
+        RequestSick(
+            map,
+            osd,
+            suspicion,
+            null,
+            [.. pools.Where(pool => pool.Obstacle is null).Select(pool => pool.Pool)]
+        );
+        obstacle = pools.Select(pool => pool.Obstacle).FirstOrDefault(reason => reason is not null) ?? obstacle;
+        string harm = suspicion.Cause == SickCause.FailingDisk ? "still go to it" : "wait for it";
+        return map.PoolsWithout(osd.Id).Count > 0
+            ? $"it is set aside {Where(map, views, osd.Id)}, whose writes {harm}, because {obstacle}"
+            : $"it leaves leading and reads to other OSDs, but writes {harm}, because {obstacle}";
+    }
+
+    /// <summary>The pools that use an OSD which stays up, each with the reason why it must; null if it need not. None
+    /// for a bad link, because PGs still ask an OSD that is left out about its copies.</summary>
+    private static (long Pool, string? Obstacle)[] JudgePools(
+        ClusterMap map,
+        PgView[] views,
+        OsdInfo osd,
+        Suspicion suspicion,
+        TimeSpan now
+    ) =>
+        !suspicion.MayLeavePools(map) || (map.Flags & ClusterFlags.NoDown) != 0
+            ? []
+            :
+            [
+                .. from view in views
+                where view.Mapping.Acting.Contains(osd.Id)
+                group view by view.Group.Pool into pool
+                select (
+                    pool.Key,
+                    (
+                        suspicion.Cause == SickCause.FailingDisk
+                            ? SpareRedundancy.FindLastSpare(map, [.. pool], osd.Id)
+                            : SpareRedundancy.FindObstacle(map, [.. pool], osd.Id)
+                    )
+                        ?? (
+                            suspicion.Watch.IsTroubledIn(pool.Key) ? "a pg of its pools does not serve all objects"
+                            : now < suspicion.StaysUntil ? "a pg has needed it a short while ago"
+                            : null
+                        )
+                ),
+            ];
+
+    private static string Where(ClusterMap map, PgView[] views, OsdId osd) =>
+        views
+            .Where(view => view.Mapping.Acting.Contains(osd))
+            .Select(view => view.Group.Pool)
+            .Distinct()
+            .Select(pool => Tiers.TierNames.LabelOf(map, map.FindPool(pool)!))
+            .ToArray()
+            is [_, ..] users
+            ? $"in all pools but {CauseText.Join(users)}"
+            : "in all pools";
+
+    // The pools that do without it heal as they would if it were down.
+    private void MarkOutIfLongAside(ClusterMap map, OsdInfo osd, Suspicion suspicion, TimeSpan now)
+    {
+        suspicion.AsideSince = osd.IsIn && map.PoolsWithout(osd.Id).Count > 0 ? suspicion.AsideSince ?? now : null;
+        TimeSpan interval = leader.Policy.DownOutInterval;
+        if (osd.IsUp && interval > TimeSpan.Zero && now - suspicion.AsideSince is { } aside && aside >= interval)
+        {
+            leader.Request(
+                new MapChange((draft, _) => leader.DraftOut(draft, osd.Id, aside.TotalSeconds)),
+                ("out", osd.Id)
+            );
+        }
+    }
+
+    // A boot would do that, but this OSD has been up all the time.
+    private void RequestIn(OsdInfo osd)
+    {
+        leader.Request(new MapChange((draft, _) => Draft(draft)), ("in", osd.Id));
+
+        Verdict Draft(MapDraft draft)
+        {
+            if (draft.FindOsd(osd.Id) != osd || (draft.Flags & ClusterFlags.NoIn) != 0)
+            {
+                return Verdict.NoChange;
+            }
+
+            draft.Set(osd with { Weight = OsdInfo.FullWeight, AutoOut = false });
+            draft.Log(EventLevel.Info, name, $"{osd.Id} is no longer sick, and is marked in");
+            return Verdict.Drafted;
+        }
     }
 
     private string JudgeRecovering(ClusterMap map, OsdInfo osd, Suspicion suspicion, TimeSpan now)
     {
+        if (
+            map.SickMarkOf(osd.Id) is { State: SickState.Sick } stale
+            && ChooseLeftPools(map, osd, suspicion, osd.IsUp, []) is var pools
+            && !pools.SequenceEqual(stale.LeftPools)
+        )
+        {
+            RequestMark(osd.Id, stale, stale with { LeftPools = pools }, null);
+        }
+
         if (!leader.Statistics.IsReporting(osd.Id, now))
         {
             return "the OSD does not report at present";
@@ -193,11 +305,30 @@ internal sealed class SickOsds(MapLeader leader, string name)
         {
             long ends = leader.ClockMilliseconds + (long)Probation.TotalMilliseconds;
             string text = $"{osd.Id} has been sound for {hold.TotalSeconds:0} s, and serves again";
-            RequestMark(osd.Id, mark, mark with { State = SickState.Recovered, Ends = ends }, text);
+            RequestMark(osd.Id, mark, mark with { State = SickState.Recovered, Ends = ends, LeftPools = [] }, text);
         }
 
         return $"it serves fully again if it stays sound for {Math.Max(1, left.TotalSeconds):0} s more";
     }
+
+    /// <summary>The pools that are to do without an OSD. One that is down leaves all that do not need it. So if it is
+    /// recalled for one pool, or its process is started again, it does not come back to the others.</summary>
+    private static long[] ChooseLeftPools(
+        ClusterMap map,
+        OsdInfo osd,
+        Suspicion suspicion,
+        bool staysUp,
+        long[] leaving
+    ) =>
+        suspicion.MayLeavePools(map)
+            ?
+            [
+                .. from pool in map.Pools
+                where !staysUp || map.IsLeftOut(osd.Id, pool.Id) || leaving.Contains(pool.Id)
+                where !suspicion.Watch.IsNeededIn(pool.Id)
+                select pool.Id,
+            ]
+            : [];
 
     /// <summary>Marks an OSD as sick, and down in the same epoch. A change of primaries before that would have to peer
     /// through the sick disk.</summary>
@@ -205,11 +336,27 @@ internal sealed class SickOsds(MapLeader leader, string name)
     /// <param name="osd">The OSD in that map.</param>
     /// <param name="suspicion">What was seen.</param>
     /// <param name="mayGoDown">Whether the verdict still holds for a draft; null if the OSD stays up.</param>
-    private void RequestSick(ClusterMap map, OsdInfo osd, Suspicion suspicion, Func<MapDraft, bool>? mayGoDown)
+    /// <param name="leaving">Further pools that can spare it by that map, if it stays up.</param>
+    private void RequestSick(
+        ClusterMap map,
+        OsdInfo osd,
+        Suspicion suspicion,
+        Func<MapDraft, bool>? mayGoDown,
+        long[]? leaving = null
+    )
     {
         SickMark? before = map.SickMarkOf(osd.Id);
+        long[] left = ChooseLeftPools(map, osd, suspicion, staysUp: osd.IsUp && mayGoDown is null, leaving ?? []);
+
+        // Monitors of release 1.5 would not read the other cause.
+        SickCause cause =
+            suspicion.Cause == SickCause.FailingDisk && map.Level < FormatLevel.LeftPools
+                ? SickCause.SlowDisk
+                : suspicion.Cause;
         bool wasSick = map.IsSick(osd.Id),
-            marks = map.Level >= FormatLevel.SickDisks && !(wasSick && before!.Cause == suspicion.Cause),
+            marks =
+                map.Level >= FormatLevel.SickDisks
+                && !(wasSick && before!.Cause == cause && left.SequenceEqual(before.LeftPools)),
             goesDown = osd.IsUp && mayGoDown is not null;
         if (marks || goesDown)
         {
@@ -224,6 +371,7 @@ internal sealed class SickOsds(MapLeader leader, string name)
                 || draft.Flags != map.Flags
                 || draft.GetConfiguration(key) != map.Configuration.GetValueOrDefault(key)
                 || (goesDown && !mayGoDown!(draft))
+                || (leaving is [_, ..] && (draft.Base != map || !draft.IsEmpty))
             )
             {
                 return Verdict.NoChange; // the next tick judges anew
@@ -232,7 +380,10 @@ internal sealed class SickOsds(MapLeader leader, string name)
             if (marks)
             {
                 int strikes = (before?.Strikes ?? 0) + (wasSick ? 0 : 1);
-                var mark = new SickMark(SickState.Sick, suspicion.Cause, osd.Uuid, strikes, 0, suspicion.Evidence);
+                var mark = new SickMark(SickState.Sick, cause, osd.Uuid, strikes, 0, suspicion.Evidence)
+                {
+                    LeftPools = left,
+                };
                 draft.SetConfiguration(key, mark.Encode());
             }
 
@@ -241,11 +392,12 @@ internal sealed class SickOsds(MapLeader leader, string name)
                 draft.MarkDown(osd);
             }
 
-            draft.Log(
-                EventLevel.Warn,
-                name,
-                $"{osd.Id} is {(goesDown ? "marked down" : "sick")}: {suspicion.Evidence}"
-            );
+            string state =
+                goesDown ? "marked down"
+                : leaving is [_, ..] ? $"set aside in {HealthReport.Plural(leaving.Length, "pool")}"
+                : wasSick && before!.LeftPools.Except(left).Any() ? "sick, but a pool needs it"
+                : "sick";
+            draft.Log(EventLevel.Warn, name, $"{osd.Id} is {state}: {suspicion.Evidence}");
             return Verdict.Drafted;
         }
     }
@@ -291,7 +443,16 @@ internal sealed class SickOsds(MapLeader leader, string name)
         /// <summary>It was recalled for a PG, and is not set aside again before this time.</summary>
         public TimeSpan StaysUntil { get; private set; }
 
+        /// <summary>Whether most disks stalled too when it last hung.</summary>
+        public bool IsCommon { get; set; }
+
+        /// <summary>Since when pools have done without it while it is in; null if none does.</summary>
+        public TimeSpan? AsideSince { get; set; }
+
         public AsideWatch Watch { get; } = new();
+
+        public bool MayLeavePools(ClusterMap map) =>
+            map.Level >= FormatLevel.LeftPools && Cause is not (SickCause.BadLink or SickCause.BlockedLink);
 
         public bool IsFresh(TimeSpan now) => now - RaisedAt <= s_suspicionLasts;
 
@@ -309,7 +470,7 @@ internal sealed class SickOsds(MapLeader leader, string name)
             );
             SoundSince = isReporting ? SoundSince : now;
             StaysUntil = _isRecalled && osd.IsUp ? now + HoldAfter(++_recalls) : StaysUntil;
-            _isRecalled = !osd.IsUp && Watch.IsNeeded;
+            _isRecalled = osd.IsUp ? map.PoolsWithout(osd.Id).Any(Watch.IsNeededIn) : Watch.IsNeeded;
         }
     }
 }

@@ -22,6 +22,21 @@ internal static class SpareRedundancy
             .Select(view => $"pg {view.Group} would have too few members to serve")
             .FirstOrDefault();
 
+    /// <summary>Like <see cref="FindObstacle"/>, for an OSD whose own copies are the ones that are damaged or missing.
+    /// Recovery can still read from an OSD that is only left out of a pool, so only the number of members
+    /// counts.</summary>
+    public static string? FindLastSpare(ClusterMap map, PgView[] views, OsdId osd) =>
+        views
+            .Where(view =>
+                view.Mapping.Acting.Contains(osd)
+                && (
+                    view.Mapping.Acting.Length <= LeastMembers(map.FindPool(view.Group.Pool)!)
+                    || map.Stretch?.FindLacking([.. view.Mapping.Acting.Except([osd])]) is not null
+                )
+            )
+            .Select(view => $"pg {view.Group} would have no redundancy left")
+            .FirstOrDefault();
+
     /// <summary>Why an OSD has to stay up; null if it may be set aside.</summary>
     public static string? FindObstacle(ClusterMap map, PgView[] views, OsdId osd)
     {

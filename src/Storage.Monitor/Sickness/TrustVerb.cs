@@ -93,7 +93,7 @@ internal sealed class TrustVerb(MapLeader leader)
         {
             if (SickMark.Parse(draft.GetConfiguration(SickMark.KeyOf(osd))) is { State: SickState.Sick } mark)
             {
-                SickMark trusted = mark with { State = SickState.Trusted, Strikes = 0, Ends = ends };
+                SickMark trusted = mark with { State = SickState.Trusted, Strikes = 0, Ends = ends, LeftPools = [] };
                 draft.SetConfiguration(SickMark.KeyOf(osd), trusted.Encode());
                 draft.Log(EventLevel.Info, draft.Author, $"{osd} is taken back by an operator");
                 answer.Changed.Add(osd.Value);

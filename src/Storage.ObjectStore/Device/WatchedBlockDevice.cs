@@ -6,6 +6,8 @@ namespace Storage.ObjectStore.Device;
 /// <summary>Passes a device's requests through a <see cref="DeviceMeter"/>. It owns the device.</summary>
 internal sealed class WatchedBlockDevice(IBlockDevice device, DeviceMeter meter) : IBlockDevice
 {
+    private Probed? _probed;
+
     public DeviceMeter Meter => meter;
 
     /// <inheritdoc/>
@@ -29,11 +31,15 @@ internal sealed class WatchedBlockDevice(IBlockDevice device, DeviceMeter meter)
     public void Discard(long offset, long length, BlockCompletion completion) =>
         device.Discard(offset, length, completion);
 
-    /// <summary>Reads a block only to time it. An error is an answer too.</summary>
-    public void ProbeRead(DeviceRequestKind kind, long block, BufferPool pool)
+    /// <summary>Reads a block only to see how the device answers.</summary>
+    public void ProbeRead(DeviceRequestKind kind, long block, BufferPool pool, ReadFaults faults)
     {
         PageBuffer buffer = pool.Rent(StoreLimits.BlockSize);
-        device.Read(block * StoreLimits.BlockSize, buffer.Slice(0, StoreLimits.BlockSize), meter.Begin(kind));
+        device.Read(
+            block * StoreLimits.BlockSize,
+            buffer.Slice(0, StoreLimits.BlockSize),
+            meter.Begin(kind, _probed ??= new Probed(faults, meter.Role))
+        );
         buffer.Release();
     }
 
@@ -48,4 +54,15 @@ internal sealed class WatchedBlockDevice(IBlockDevice device, DeviceMeter meter)
 
     /// <inheritdoc/>
     public void Dispose() => device.Dispose();
+
+    private sealed class Probed(ReadFaults faults, DeviceRole role) : BlockCompletion
+    {
+        public override void OnDone(int result)
+        {
+            if (result < 0)
+            {
+                faults.OnProbeFailed(role);
+            }
+        }
+    }
 }

@@ -161,8 +161,11 @@ public sealed class DiskObjectStore
     public Exception? Failure => _parts.Health.Failure;
 
     /// <inheritdoc/>
-    public void Submit(Transaction transaction, IStoreCompletion? completion, ulong token) =>
+    public void Submit(Transaction transaction, IStoreCompletion? completion, ulong token)
+    {
         _parts.Committer.Submit(transaction, completion, token);
+        ReadFaults.OnSubmitted(transaction);
+    }
 
     /// <inheritdoc/>
     public void Read(
@@ -315,6 +318,14 @@ public sealed class DiskObjectStore
     public void SetCompression(long pool, CompressionSettings settings) => _parts.Compressions.Set(pool, settings);
 
     /// <inheritdoc/>
+    public Task<List<PackedBlock>> ReadPackedAsync(CollectionId collection, ObjectId id, IReadOnlyList<uint> blocks) =>
+        _parts.BlobMending.ReadAsync(collection, id, blocks);
+
+    /// <inheritdoc/>
+    public Task<int> MendPackedAsync(CollectionId collection, ObjectId id, IReadOnlyList<PackedBlock> offered) =>
+        _parts.BlobMending.MendAsync(collection, id, offered);
+
+    /// <inheritdoc/>
     public long MemoryTargetBytes
     {
         get => _parts.Memory.TargetBytes;
@@ -333,6 +344,9 @@ public sealed class DiskObjectStore
 
     /// <inheritdoc/>
     public IReadOnlyList<DeviceMeter> Devices => _parts.Devices.Meters;
+
+    /// <inheritdoc/>
+    public ReadFaults ReadFaults => _parts.Devices.ReadFaults;
 
     /// <inheritdoc/>
     public void Probe(bool thorough) => _parts.Probe(thorough);

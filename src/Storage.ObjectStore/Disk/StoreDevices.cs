@@ -25,10 +25,12 @@ internal sealed class StoreDevices : IDisposable
 
     public StoreDevices(IEventLoop loop, DiskStoreOptions options)
     {
-        (_loop, _pool) = (loop, options.Pool);
+        (_loop, _pool, ReadFaults) = (loop, options.Pool, new ReadFaults(loop));
         _meters.Add(_database = new DeviceMeter(loop, DeviceRole.Database));
         _scratch = options.OpenDatabaseProbe?.Invoke() is { } file ? new WatchedBlockDevice(file, _database) : null;
     }
+
+    public ReadFaults ReadFaults { get; }
 
     public IReadOnlyList<DeviceMeter> Meters => _meters;
 
@@ -49,11 +51,11 @@ internal sealed class StoreDevices : IDisposable
         {
             if (device.Meter is { IsIdle: true, Role: not DeviceRole.Cache })
             {
-                device.ProbeRead(DeviceRequestKind.Probe, 0, _pool);
+                device.ProbeRead(DeviceRequestKind.Probe, 0, _pool, ReadFaults);
                 if (thorough)
                 {
                     long blocks = device.Length / StoreLimits.BlockSize;
-                    device.ProbeRead(DeviceRequestKind.Read, _probes * Stride % blocks, _pool);
+                    device.ProbeRead(DeviceRequestKind.Read, _probes * Stride % blocks, _pool, ReadFaults);
                 }
             }
         }
@@ -64,7 +66,7 @@ internal sealed class StoreDevices : IDisposable
         }
         else if (_database.IsIdle)
         {
-            _scratch?.ProbeRead(DeviceRequestKind.Probe, 0, _pool);
+            _scratch?.ProbeRead(DeviceRequestKind.Probe, 0, _pool, ReadFaults);
         }
     }
 

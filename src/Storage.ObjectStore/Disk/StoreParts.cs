@@ -141,6 +141,7 @@ internal sealed class StoreParts : IDisposable
         Listing = new ObjectListing(Objects, database);
         Layout = new DataLayout(Objects);
         Mending = new BlockMending(Objects);
+        BlobMending = new BlobMending(Device, super, Objects, Pool, periods, Health, periodOver: OnReadsOver);
         var reader = new BlockReader(
             loop,
             device,
@@ -153,6 +154,7 @@ internal sealed class StoreParts : IDisposable
             unpacker,
             periods,
             Health,
+            Devices.ReadFaults,
             options.InlineCompression,
             periodOver: OnReadsOver
         );
@@ -312,6 +314,8 @@ internal sealed class StoreParts : IDisposable
     public ObjectReads Reads { get; }
 
     public BlockMending Mending { get; }
+
+    public BlobMending BlobMending { get; }
 
     public Journal Journal { get; }
 

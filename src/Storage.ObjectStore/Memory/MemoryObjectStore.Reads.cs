@@ -226,11 +226,9 @@ public sealed partial class MemoryObjectStore
             return ReadStatus.NotFound;
         }
 
-        if (
-            _readErrors.Contains((collection, id))
-            || (_disk.FailingReads > 0 && _random.NextDouble() < _disk.FailingReads)
-        )
+        if (_readErrors.Contains((collection, id)) || (length > 0 && offset < found.Size && RefusesRead()))
         {
+            ReadFaults.OnFailed(collection, id, offset, Math.Min(length, found.Size - offset), ReadStatus.IoError);
             return ReadStatus.IoError;
         }
 
@@ -256,7 +254,10 @@ public sealed partial class MemoryObjectStore
             if (block.Damage != BlockDamage.None)
             {
                 buffer.Release();
-                return block.Damage == BlockDamage.Flipped ? ReadStatus.ChecksumMismatch : ReadStatus.IoError;
+                ReadStatus status =
+                    block.Damage == BlockDamage.Flipped ? ReadStatus.ChecksumMismatch : ReadStatus.IoError;
+                ReadFaults.OnFailed(collection, id, start, StoreLimits.BlockSize, status);
+                return status;
             }
 
             int skip = (int)Math.Max(0, offset - start);

@@ -41,6 +41,7 @@ public sealed partial class MemoryObjectStore : IObjectStore, IWatchedStore, ISt
         _disk = disk;
         _device = new MemoryDevice(loop, disk, () => _stopped);
         _options = options ?? new MemoryStoreOptions();
+        ReadFaults = new ReadFaults(loop);
         _check = new TransactionCheck(this);
         Fetcher = new SimulatedMisses(_options.MissShare, random, CompleteAfterRead);
         for (int i = 0; i < disk.Collections.Count; i++)
@@ -101,6 +102,7 @@ public sealed partial class MemoryObjectStore : IObjectStore, IWatchedStore, ISt
         }
 
         _applying = null;
+        ReadFaults.OnSubmitted(transaction);
         NoteFreed(pending);
         _pending.Enqueue(pending);
         if (_failed)
@@ -117,11 +119,19 @@ public sealed partial class MemoryObjectStore : IObjectStore, IWatchedStore, ISt
     public IReadOnlyList<DeviceMeter> Devices => [_device.Meter];
 
     /// <inheritdoc/>
+    public ReadFaults ReadFaults { get; }
+
+    /// <inheritdoc/>
     public void Probe(bool thorough)
     {
         if (_device.Meter.IsIdle)
         {
             _device.Run(DeviceRequestKind.Probe, Slowed(_options.ReadLatencyMax));
+            if (RefusesRead())
+            {
+                ReadFaults.OnProbeFailed(DeviceRole.Data);
+            }
+
             if (thorough)
             {
                 _device.Run(DeviceRequestKind.Read, Slowed(_options.ReadLatencyMax));
@@ -228,6 +238,8 @@ public sealed partial class MemoryObjectStore : IObjectStore, IWatchedStore, ISt
     bool IStoreView.CollectionExists(CollectionId collection) => _disk.Collections.TryGet(collection, out _);
 
     bool IStoreView.ObjectExists(CollectionId collection, ObjectId id) => Find(collection, id) is not null;
+
+    private bool RefusesRead() => _disk.FailingReads > 0 && _random.NextDouble() < _disk.FailingReads;
 
     private void Stop(int kept)
     {

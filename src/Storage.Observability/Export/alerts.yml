@@ -99,7 +99,7 @@ groups:
           summary: "The disk of {{ $labels.daemon }} takes {{ $value | humanizeDuration }}, far longer than others"
           description: All writes to its PGs wait for it. Compare with 'storage osd perf'; 'storage osd out' ends that.
       - alert: StorageDiskSick
-        expr: max by (cluster, code) (storage_health_check{code=~"OSD_DISK_(HUNG|SLOW)"}) > 0
+        expr: max by (cluster, code) (storage_health_check{code=~"OSD_DISK_(HUNG|SLOW|ERRORS)"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.code }}: a disk hangs, or stays far slower than its peers"

@@ -16,6 +16,8 @@ internal sealed partial class DiskWatch : IStoreCompletion
     private static readonly TimeSpan s_longestGap = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_loggedStall = TimeSpan.FromSeconds(5);
 
+    private static readonly TimeSpan s_betweenLines = TimeSpan.FromSeconds(30);
+
     private readonly OsdState _state;
     private readonly TimeSpan _tick;
     private readonly IWatchedStore? _store;
@@ -24,6 +26,9 @@ internal sealed partial class DiskWatch : IStoreCompletion
     private TimeSpan _probedAt;
     private bool _wasPunctual;
     private bool _isWriting;
+    private StoreFaults _faults = StoreFaults.None; // since the last report
+    private (long Reads, long Relapses, TimeSpan DueAt) _unlogged;
+    private ReadFaultFigures _lastFault;
     private RequestTimes _lateness; // of the ticks since the last report
 
     /// <param name="state">The OSD's.</param>
@@ -67,6 +72,7 @@ internal sealed partial class DiskWatch : IStoreCompletion
             Stall = device.Stall > Stall ? device.Stall : Stall;
         }
 
+        NoteReadFaults(now);
         MayBeAside = IsStalled || (MayBeAside && !_state.IsUp);
         if (now - _probedAt >= s_probeInterval && !_state.IsStopping)
         {
@@ -95,6 +101,14 @@ internal sealed partial class DiskWatch : IStoreCompletion
         });
     }
 
+    /// <summary>Returns the reads that have failed since the last call.</summary>
+    public StoreFaults TakeFaults()
+    {
+        StoreFaults faults = _faults;
+        _faults = StoreFaults.None;
+        return faults;
+    }
+
     void IStoreCompletion.OnCommitted(ulong token) => _isWriting = false;
 
     private static TimeSpan Shorter(TimeSpan one, TimeSpan other) => one < other ? one : other;
@@ -110,8 +124,40 @@ internal sealed partial class DiskWatch : IStoreCompletion
         }
     }
 
-    private string NameOf(DeviceRecord device) =>
-        device.Meter.Role == DeviceRole.Data ? _state.Options.Device : _state.Options.MetadataDevice;
+    private void NoteReadFaults(TimeSpan now)
+    {
+        if (_store?.ReadFaults.Take() is { Seen: > 0 } figures)
+        {
+            _faults = new StoreFaults
+            {
+                FailedReads = _faults.FailedReads + figures.Failed,
+                FailedRepairs = _faults.FailedRepairs + figures.Relapsed,
+                Device = figures.Device,
+            };
+            _unlogged = (_unlogged.Reads + figures.Seen, _unlogged.Relapses + figures.Relapsed, _unlogged.DueAt);
+            _lastFault = figures;
+        }
+
+        if (_unlogged.Reads > 0 && now >= _unlogged.DueAt)
+        {
+            DeviceRole role = _lastFault.Device;
+            Log.ReadsFailed(
+                _state.Logger,
+                _state.Id,
+                _unlogged.Reads,
+                _unlogged.Relapses,
+                role,
+                NameOf(role),
+                _lastFault.Last
+            );
+            _unlogged = (0, 0, now + s_betweenLines);
+        }
+    }
+
+    private string NameOf(DeviceRecord device) => NameOf(device.Meter.Role);
+
+    private string NameOf(DeviceRole role) =>
+        role == DeviceRole.Data ? _state.Options.Device : _state.Options.MetadataDevice;
 
     private void SetStall(DeviceRecord device, TimeSpan stall)
     {
@@ -140,6 +186,22 @@ internal sealed partial class DiskWatch : IStoreCompletion
     {
         [LoggerMessage(60, LogLevel.Warning, "{Osd} has waited {Seconds} s for its {Role} device {Device}")]
         public static partial void Stalled(ILogger logger, OsdId osd, int seconds, DeviceRole role, string device);
+
+        [LoggerMessage(
+            64,
+            LogLevel.Warning,
+            "{Osd} has had {Reads} failed reads, {Relapses} of them at places that it had just written anew; the last "
+                + "was on its {Role} device {Device}: {Last}"
+        )]
+        public static partial void ReadsFailed(
+            ILogger logger,
+            OsdId osd,
+            long reads,
+            long relapses,
+            DeviceRole role,
+            string device,
+            string? last
+        );
 
         [LoggerMessage(61, LogLevel.Warning, "{Osd} has an answer from its {Role} device after {Seconds} s")]
         public static partial void Answered(ILogger logger, OsdId osd, DeviceRole role, int seconds);

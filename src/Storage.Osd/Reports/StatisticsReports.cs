@@ -22,6 +22,7 @@ internal sealed class StatisticsReports(
     private static readonly TimeSpan s_gathering = TimeSpan.FromMilliseconds(50);
 
     private bool _isDue;
+    private OsdStatistics? _last;
     private TimeSpan _sentAt = TimeSpan.FromDays(-1);
     private (long Count, TimeSpan Time) _commits; // as of the last report
 
@@ -37,6 +38,17 @@ internal sealed class StatisticsReports(
 
     /// <summary>The next tick sends a report.</summary>
     public void SendSoon() => _isDue = true;
+
+    /// <summary>Tells why the store has stopped. That store can be asked nothing, so the rest is of the last
+    /// report.</summary>
+    public void SendFailure(Exception failure)
+    {
+        if (_last is { } last)
+        {
+            var faults = new StoreFaults { Damage = last.Faults.Damage, Failure = failure.Message };
+            Send(last with { Groups = [], Devices = [], Faults = faults });
+        }
+    }
 
     public void Tick()
     {
@@ -68,8 +80,7 @@ internal sealed class StatisticsReports(
         StoreUsage usage = state.Store.Usage;
         OsdCounters counters = state.Counters;
         (int slow, string slowest) = operations.FindSlow();
-        WireWriter body = state.Body();
-        new OsdStatistics(
+        _last = new OsdStatistics(
             state.Id,
             state.Epoch,
             usage.TotalBytes,
@@ -99,13 +110,20 @@ internal sealed class StatisticsReports(
             Disks = state.Options.Disks(),
             EmptyDisks = state.Options.EmptyDisks(),
             Devices = disk.TakeReports(),
-            Faults = new StoreFaults { Damage = storeScrubs.Damage },
+            Faults = disk.TakeFaults() with { Damage = storeScrubs.Damage },
             Shards = ShardFigures(),
             ResharingGroups = groups.Resharing,
             Tiers = tiers.Statistics(),
             RecoveryObjects = counters.RecoveryObjects,
             Durability = new(state.IsUp ? state.Store.DurableTransactions : 0, state.Losses.Unchecked),
-        }.Encode(body);
+        };
+        Send(_last);
+    }
+
+    private void Send(OsdStatistics statistics)
+    {
+        WireWriter body = state.Body();
+        statistics.Encode(body);
         monitor.Send(MessageType.OsdStatistics, body.WrittenSpan);
     }
 

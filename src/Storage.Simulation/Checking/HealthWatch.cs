@@ -23,6 +23,7 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
     private static readonly TimeSpan s_osdVerdict = TimeSpan.FromSeconds(40);
 
     private readonly HashSet<(OsdId Osd, int Strikes)> _setAside = [];
+    private readonly HashSet<(OsdId Osd, int Strikes)> _leftOut = [];
     private readonly Dictionary<PgId, Epoch> _lastClean = [];
     private Dictionary<string, TimeSpan> _wrongSince = [];
     private MonitorDaemon? _leader;
@@ -64,9 +65,20 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
                 $"{osd} is held to be sick, and no link was ever bad: {mark.Evidence}"
             );
             Require(
-                mark.Cause is not (SickCause.HungDisk or SickCause.SlowDisk) || cluster.Tolerance.HasHadSickDisk(osd),
+                mark.Cause is not (SickCause.HungDisk or SickCause.SlowDisk)
+                    || cluster.Tolerance.HasHadSickDisk(osd)
+                    || (cluster.Scenario.UpgradeShare > 0 && mark.Cause == SickCause.SlowDisk && HasHadErrors(osd)),
                 $"{osd} is held to be sick, and its disk was never worse than the others: {mark.Evidence}"
             );
+            Require(
+                mark.Cause != SickCause.FailingDisk || HasHadErrors(osd) || cluster.Tolerance.HasHadSickDisk(osd),
+                $"{osd} is held to be sick, and its disk has never failed: {mark.Evidence}"
+            );
+            if (map.IsUp(osd) && map.IsLeftOut(osd, cluster.Pool) && _leftOut.Add((osd, mark.Strikes)))
+            {
+                cluster.Coverage.Count("mon.set_aside_in_pools");
+            }
+
             if (map.IsSick(osd) && !map.IsUp(osd) && _setAside.Add((osd, mark.Strikes)))
             {
                 cluster.Coverage.Count("mon.set_aside");
@@ -78,6 +90,9 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
             CheckSickDisk(map, victim, now - since);
         }
     }
+
+    // Before the upgrade is finished, the mark of a disk that fails calls it slow.
+    private bool HasHadErrors(OsdId osd) => cluster.Osds[osd.Value].HasHadDiskErrors;
 
     private static void Require(bool condition, string otherwise)
     {
@@ -158,6 +173,19 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
                 || cluster.Groups.In(map).All(group => map.Locate(group).Primary != osd.Id),
             $"no progress: {what}, and it still leads a PG"
         );
+
+        // Whatever other pools need, a pool that still survives the loss of a disk without it does not wait for it.
+        Require(
+            map.Level < FormatLevel.LeftPools
+                || cluster
+                    .Groups.In(map)
+                    .All(group => !map.Locate(group).Acting.Contains(osd.Id) || !CanSpareOne(group)),
+            $"no progress: {what}, and it still serves a pool that can spare it"
+        );
+
+        bool CanSpareOne(PgId group) =>
+            map.FindPool(group.Pool) is { } pool
+            && map.Locate(group).Acting.Length > Math.Max(pool.MinSize, (pool.Layout?.DataShards ?? 1) + 1);
 
         bool Names(HealthFinding finding) =>
             finding.Is(HealthCodes.OsdDiskHung, HealthCodes.OsdDiskSlow)

@@ -100,6 +100,17 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
             "removed objects are left",
             () => FindLeak()
         );
+        if (cluster.Scenario.HasFragilePool)
+        {
+            var request = new PoolRemoveRequest
+            {
+                Name = SimulatedCluster.FragilePoolName,
+                Confirmed = true,
+                Now = true,
+            };
+            cluster.Command("PoolRemove", request, ChangeReply.Parser);
+        }
+
         if (trash is null)
         {
             var request = new PoolRemoveRequest

@@ -54,6 +54,12 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
     /// <summary>Set while the disk is to fail: the daemon ends for it, and that is right.</summary>
     public bool IsFailing { get; private set; }
 
+    /// <summary>Whether its disk has ever failed a write, or damaged a block.</summary>
+    public bool HasHadDiskErrors { get; private set; }
+
+    /// <inheritdoc/>
+    protected override bool IsEnding => IsFailing;
+
     /// <summary>The OSD to which its mover has sent the last operation.</summary>
     public OsdId LastAsked { get; private set; } = OsdId.None;
 
@@ -207,7 +213,11 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
     }
 
     /// <summary>Lets the next write of the real store land where a recent one did.</summary>
-    public void MisdirectDeviceWrite() => _real!.MisdirectNextWrite();
+    public void MisdirectDeviceWrite()
+    {
+        HasHadDiskErrors = true;
+        _real!.MisdirectNextWrite();
+    }
 
     /// <summary>Removes the files of the real store, if there is one.</summary>
     public void Dispose()
@@ -301,7 +311,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
         }
 
         Note("cannot write to its disk");
-        IsFailing = true;
+        IsFailing = HasHadDiskErrors = true;
         Loop.Run(_ => Store!.Inner.FailWrites(new IOException("input/output error, injected")), null);
         return true;
     }
@@ -408,7 +418,8 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
         {
             Cluster.Coverage.Count("osd.died_of_write_error");
             int life = Starts;
-            Cluster.Loop.Post(
+            Cluster.Loop.Schedule(
+                OsdDaemon.LastReportTime,
                 _ =>
                 {
                     if (Starts == life)
@@ -440,6 +451,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
             return false;
         }
 
+        HasHadDiskErrors = true;
         Cluster.Damaged.Add((Id, id.Name));
         Cluster.Receipts.OnDamaged(Id, id.Name);
         Cluster.Losses.OnDamaged(collection, id, offset);

@@ -21,6 +21,9 @@ internal sealed class SimulatedCluster
     /// <summary>The pool that clients work on.</summary>
     public const string PoolName = "objects";
 
+    /// <summary>See <see cref="Scenario.HasFragilePool"/>.</summary>
+    public const string FragilePoolName = "fragile";
+
     private const int MessagePort = 6789;
     private readonly Random _random;
     private readonly List<MonitorNode> _monitors = [];
@@ -253,6 +256,19 @@ internal sealed class SimulatedCluster
         if (Scenario.Sites == 2)
         {
             SiteLayout.Stretch(this);
+        }
+
+        if (Scenario.HasFragilePool)
+        {
+            var fragile = new PoolCreateRequest
+            {
+                Name = FragilePoolName,
+                Size = 2,
+                MinSize = 1,
+                PgNum = 8,
+                FailureDomain = "host",
+            };
+            Command("PoolCreate", fragile, PoolCreateReply.Parser);
         }
 
         Await(IsClean, TimeSpan.FromSeconds(60), "the new pool did not become clean");

@@ -55,7 +55,7 @@ internal abstract class SimulatedNode
 
     public void Start()
     {
-        if ((IsRunning && Loop!.IsAlive) || !MayStart)
+        if ((IsRunning && Loop!.IsAlive && !IsEnding) || !MayStart)
         {
             return;
         }
@@ -158,6 +158,9 @@ internal abstract class SimulatedNode
 
     /// <summary>Whether there is any use in starting it.</summary>
     protected virtual bool MayStart => true;
+
+    /// <summary>Whether its process still runs, but only to end.</summary>
+    protected virtual bool IsEnding => false;
 
     /// <summary>The id that a life shows to others.</summary>
     protected virtual ulong IdOf(ulong instance) => _id;

@@ -95,6 +95,8 @@ internal sealed class NodeStore : IObjectStore, IWatchedStore, IWriteOnceStore, 
 
     public IReadOnlyList<DeviceMeter> Devices => ((IWatchedStore)_front).Devices;
 
+    public ReadFaults ReadFaults => ((IWatchedStore)_front).ReadFaults;
+
     public void Probe(bool thorough) => ((IWatchedStore)_front).Probe(thorough);
 
     public SpaceUse GetUse(CollectionId collection) => _front.GetUse(collection);

@@ -617,6 +617,31 @@ internal static class NamedScenarios
         },
         new Scenario
         {
+            Name = "fragile",
+            HasFragilePool = true,
+            Duration = TimeSpan.FromSeconds(70),
+            FaultInterval = TimeSpan.FromSeconds(12),
+            LoneFaultShare = 0.4,
+            MaxOsds = 5,
+            ThinkTime = TimeSpan.FromSeconds(1),
+            DisksVary = false,
+            Operators = 0,
+            MonitorChangeShare = 0,
+            UpgradeShare = 0.1,
+            Faults = Mix(
+                (FaultKind.CrawlingDisk, 8),
+                (FaultKind.HungDisk, 2),
+                (FaultKind.WriteError, 3),
+                (FaultKind.LongCrash, 2),
+                (FaultKind.CrashOsd, 1),
+                (FaultKind.CrashLeader, 1),
+                (FaultKind.OsdOut, 1),
+                (FaultKind.PoolSplit, 0.5),
+                (FaultKind.ReplaceDisk, 0.5)
+            ),
+        },
+        new Scenario
+        {
             Name = "databases",
             FaultInterval = TimeSpan.FromSeconds(4),
             Faults = Mix(

@@ -112,6 +112,9 @@ public sealed record Scenario
     /// faults say how slow a disk is.</summary>
     public bool DisksVary { get; init; } = true;
 
+    /// <summary>Whether there is a further pool of two copies, without clients, that can spare no OSD.</summary>
+    public bool HasFragilePool { get; init; }
+
     /// <summary>Whether OSDs run the production store on a simulated device, instead of a store in memory.</summary>
     public bool RealStores { get; init; }
 
@@ -420,6 +423,7 @@ public sealed record Scenario
             ("freed_ms", FreedAfter.TotalMilliseconds),
             ("vary", Varies ? 1 : 0),
             ("real_stores", RealStores ? 1 : 0),
+            ("fragile_pool", HasFragilePool ? 1 : 0),
             ("vary_disks", DisksVary ? 1 : 0),
             ("objects", Objects),
             ("clients", Clients),
@@ -492,6 +496,7 @@ public sealed record Scenario
             "read_ms" => this with { ReadLatency = TimeSpan.FromMilliseconds(number) },
             "freed_ms" => this with { FreedAfter = TimeSpan.FromMilliseconds(number) },
             "real_stores" => this with { RealStores = number != 0 },
+            "fragile_pool" => this with { HasFragilePool = number != 0 },
             "vary_disks" => this with { DisksVary = number != 0 },
             "vary" => this with { Varies = number != 0 },
             "think_ms" => this with { ThinkTime = TimeSpan.FromMilliseconds(number) },

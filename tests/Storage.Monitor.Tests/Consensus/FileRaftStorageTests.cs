@@ -301,6 +301,56 @@ public sealed class FileRaftStorageTests : IDisposable
         Assert.Throws<IOException>(() => Open());
     }
 
+    [Theory]
+    [InlineData("snapshot")]
+    [InlineData("first segment")]
+    [InlineData("last record")] // a start would take it for torn, and forget a promise
+    [InlineData("missing segment")]
+    [InlineData("missing snapshot")]
+    public void ACheckWritesDamagedFilesAnewFromMemory(string damage)
+    {
+        Write(Batch(new HardState(1, s_node, 1), [Entry(1, 1), Entry(2, 1), Entry(3, 1, 3000)]));
+        var state = new HardState(2, new NodeId(8), 3);
+        using (FileRaftStorage storage = Open())
+        {
+            storage.Load();
+            storage.Persist(Batch(new HardState(1, s_node, 3), [Entry(4, 1, 3000), Entry(5, 1)]));
+            storage.SaveSnapshot(RaftSnapshot.Bootstrap(s_members) with { Index = 2, Term = 1 });
+            storage.Persist(Batch(state, [Entry(5, 2)]));
+            Assert.Empty(Check(storage).Mended);
+
+            string snapshot = Directory.GetFiles(_directory, "snap*").Single(),
+                path = damage.Contains("snapshot") ? snapshot : Segments()[damage == "last record" ? ^1 : 0];
+            byte[] bytes = File.ReadAllBytes(path);
+            if (damage.StartsWith("missing", StringComparison.Ordinal))
+            {
+                File.Delete(path);
+            }
+            else
+            {
+                using var file = new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+                file.Position = bytes.AsSpan().LastIndexOfAnyExcept((byte)0) - 7;
+                file.Write(damage == "last record" ? new byte[8] : [(byte)~bytes[file.Position]]);
+            }
+
+            Assert.Single(Check(storage).Mended);
+            Assert.Empty(Check(storage).Mended);
+            storage.Persist(Batch(state, [Entry(6, 2)]));
+        }
+
+        RaftStartState after = Reload();
+        Assert.Equal((state, 2ul), (after.HardState, after.Snapshot.Index));
+        AssertEntries(after, (3, 1), (4, 1), (5, 2), (6, 2));
+
+        static Reactor.Files.FileFindings Check(FileRaftStorage storage)
+        {
+            var findings = new Reactor.Files.FileFindings();
+            storage.Check(findings);
+            Assert.Empty(findings.Damaged);
+            return findings;
+        }
+    }
+
     private sealed class FailingFiles : RaftFiles
     {
         public bool Fail { get; set; }

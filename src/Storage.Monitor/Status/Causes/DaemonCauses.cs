@@ -96,8 +96,8 @@ internal sealed class DaemonCauses(
         daemon.Osd is { HasStopped: false } osd
         && statistics.Sick.Find(osd.Id) is { } sick
         && CheckOf(sick.Cause) is not null
-            ? sick.Cause is SickCause.HungDisk or SickCause.SlowDisk
-                ? (true, daemon.Name)
+            ? sick.Cause is SickCause.HungDisk or SickCause.SlowDisk or SickCause.FailingDisk
+                ? (true, sick.IsCommon ? "" : daemon.Name)
                 : (false, daemon.Host ?? daemon.Name)
             : null;
 
@@ -107,6 +107,7 @@ internal sealed class DaemonCauses(
             {
                 SickCause.HungDisk => HealthCodes.OsdDiskHung,
                 SickCause.SlowDisk => HealthCodes.OsdDiskSlow,
+                SickCause.FailingDisk => HealthCodes.OsdDiskErrors,
                 _ => HealthCodes.NetworkLinkBad,
             }
         ];
@@ -183,12 +184,24 @@ internal sealed class DaemonCauses(
             return;
         }
 
-        bool hangs = cause == SickCause.HungDisk;
+        if (sick.IsCommon)
+        {
+            Add(
+                "disk/all",
+                $"the disks of {Names(daemons)} {(sick.IsAcute ? "stall" : "have stalled")} together",
+                SickDiskHealth.CommonRemedy,
+                daemons,
+                CheckOf(cause)
+            );
+            return;
+        }
+
         Add(
             $"disk/{daemons[0].Name}",
             $"the disk of {daemons[0].Name}{Place(daemons)} "
                 + (
-                    !hangs ? "is far slower than its peers"
+                    cause == SickCause.SlowDisk ? "is far slower than its peers"
+                    : cause == SickCause.FailingDisk ? "fails again and again"
                     : sick.IsAcute ? "hangs"
                     : "has hung lately"
                 ),

@@ -24,6 +24,7 @@ internal sealed class BlockReader
     private readonly BlobUnpacker _unpacker;
     private readonly ReadPeriods _reads;
     private readonly StoreHealth _health;
+    private readonly ReadFaults _faults;
     private readonly bool _isInline;
     private readonly Action _periodOver;
     private readonly Stack<Operation> _pool = new();
@@ -40,6 +41,7 @@ internal sealed class BlockReader
     /// <param name="unpacker">For blocks that are partly in memory.</param>
     /// <param name="reads">Counts the reads under way.</param>
     /// <param name="health">Tells whether the cache is still there.</param>
+    /// <param name="faults">Told of each read that fails.</param>
     /// <param name="isInline">Decompress everything on the loop; for tests.</param>
     /// <param name="periodOver">Called when all reads that began before a moment have ended.</param>
     public BlockReader(
@@ -54,16 +56,18 @@ internal sealed class BlockReader
         BlobUnpacker unpacker,
         ReadPeriods reads,
         StoreHealth health,
+        ReadFaults faults,
         bool isInline,
         Action periodOver
     )
     {
         (_loop, _device, _super, _buffers, _cache) = (loop, device, super, buffers, cache);
-        (_packer, _unpacker, _reads, _health) = (packer, unpacker, reads, health);
+        (_packer, _unpacker, _reads, _health, _faults) = (packer, unpacker, reads, health, faults);
         (_readCache, _inFlight, _isInline, _periodOver) = (readCache, inFlight, isInline, periodOver);
     }
 
     /// <summary>Begins a read; the caller adds each block of it and lets it go.</summary>
+    /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
     /// <param name="size">Its length in bytes.</param>
     /// <param name="offset">First byte of the object.</param>
@@ -71,12 +75,21 @@ internal sealed class BlockReader
     /// <param name="completion">Gets them.</param>
     /// <param name="token">Handed back to it.</param>
     /// <returns>The read.</returns>
-    public Operation Begin(ObjectId id, long size, long offset, int length, IReadCompletion completion, ulong token)
+    public Operation Begin(
+        CollectionId collection,
+        ObjectId id,
+        long size,
+        long offset,
+        int length,
+        IReadCompletion completion,
+        ulong token
+    )
     {
         Operation operation = _pool.TryPop(out Operation? pooled) ? pooled : new Operation(this);
         int within = (int)(offset % BlockSize);
         int blocks = (within + length + BlockSize - 1) / BlockSize;
         operation.Begin(_buffers.Rent(blocks * BlockSize), within, length, completion, token, _reads.Begin());
+        operation.Place = (collection, id, offset);
         operation.MayCache = blocks <= LargestCachedRead && _cache.Budget > 0 && !completion.WantsDisk;
         operation.ReadCache = completion.WantsDisk ? null : _readCache;
         operation.LeavesHeat =
@@ -122,6 +135,7 @@ internal sealed class BlockReader
         private int _error;
         private long _period;
         private bool _matches;
+        private int _badBlock; // the first one with a wrong checksum of its own; -1 if there is none
 
         public void Begin(
             PageBuffer buffer,
@@ -139,11 +153,14 @@ internal sealed class BlockReader
             _token = token;
             _period = period;
             _wanted = _got = 0;
-            _error = 0;
+            (_error, _badBlock) = (0, -1);
             _pending = 1; // keeps early completions from ending it before all has started; Go takes it back
         }
 
         public void AddHole(int block) => Block(block).Clear();
+
+        /// <summary>Where the read begins.</summary>
+        public (CollectionId Collection, ObjectId Object, long Offset) Place { get; set; }
 
         /// <summary>Whether blocks read go to the cache.</summary>
         public bool MayCache { get; set; }
@@ -359,6 +376,15 @@ internal sealed class BlockReader
                 _error != 0 || _got != _wanted ? ReadStatus.IoError
                 : _matches ? ReadStatus.Ok
                 : ReadStatus.ChecksumMismatch;
+            if (status != ReadStatus.Ok)
+            {
+                (long from, long bytes) =
+                    status == ReadStatus.ChecksumMismatch && _badBlock >= 0
+                        ? (Place.Offset - _within + ((long)_badBlock * BlockSize), BlockSize)
+                        : (Place.Offset, _length);
+                reader._faults.OnFailed(Place.Collection, Place.Object, from, bytes, status);
+            }
+
             _expected.Clear();
             _blobs.Clear();
             PageBuffer buffer = _buffer!;
@@ -386,6 +412,7 @@ internal sealed class BlockReader
                 ReadOnlySpan<byte> content = bytes.Slice(block * BlockSize, BlockSize);
                 if (Crc32C.Compute(content) != checksum)
                 {
+                    _badBlock = block;
                     return false;
                 }
 

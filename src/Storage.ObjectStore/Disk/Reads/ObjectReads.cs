@@ -40,7 +40,7 @@ internal sealed class ObjectReads(OnodeCache objects, BlockReader reader, Action
             return;
         }
 
-        BlockReader.Operation operation = reader.Begin(id, onode.Size, offset, length, completion, token);
+        BlockReader.Operation operation = reader.Begin(collection, id, onode.Size, offset, length, completion, token);
         long first = offset / BlockSize;
         int blocks = (int)((offset + length - 1) / BlockSize - first + 1);
         for (int i = 0; i < blocks; i++)

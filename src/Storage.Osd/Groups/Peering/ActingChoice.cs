@@ -170,6 +170,7 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
 
         bool CanServe(OsdId osd, PgVersion from) =>
             CanRecover(osd, from)
+            && !state.Map.IsLeftOut(osd, state.Id.Pool)
             && best.LastUpdate.Number - Math.Min(best.LastUpdate.Number, InfoOf(osd).LastUpdate.Number) <= largestLag;
     }
 

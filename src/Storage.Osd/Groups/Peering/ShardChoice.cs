@@ -35,7 +35,11 @@ internal sealed class ShardChoice(IGroupEnvironment host, GroupState state, Acti
 
         // With fewer than k holders the log's end may not be decodable. An OSD that has not been heard may have a
         // shorter log, and activating would make this one final.
-        if (wanted.Length < k || (Holders < k && state.UnaskedHolders().Count > 0))
+        // One that is left out may be a holder, and the monitors bring it back for a PG that waits.
+        if (
+            wanted.Length < k
+            || (Holders < k && (state.UnaskedHolders().Count > 0 || choice.Infos().Any(copy => IsLeftOut(copy.Osd))))
+        )
         {
             return [];
         }
@@ -55,6 +59,7 @@ internal sealed class ShardChoice(IGroupEnvironment host, GroupState state, Acti
             .Where(copy =>
                 !state.IsTarget(copy.Osd)
                 && copy.Osd != state.Self
+                && !IsLeftOut(copy.Osd)
                 && copy.Info.IsComplete
                 && copy.Info.LastUpdate >= state.Info.LogTail
                 && !IsBlank(copy.Osd)
@@ -66,7 +71,7 @@ internal sealed class ShardChoice(IGroupEnvironment host, GroupState state, Acti
     private OsdId[] Choose(OsdId authority, ulong largestLag)
     {
         PgInfo best = choice.InfoOf(authority);
-        OsdId[] known = [.. choice.Infos().Select(copy => copy.Osd)];
+        OsdId[] known = [.. choice.Infos().Select(copy => copy.Osd).Where(osd => !IsLeftOut(osd))];
         OsdId[] candidates = [.. state.Up.Concat(state.Acting).Concat(known).Distinct().Where(known.Contains)];
         Select(candidates, best, best.LogTail, largestLag);
         OsdId primary = LeaderChoice
@@ -136,6 +141,8 @@ internal sealed class ShardChoice(IGroupEnvironment host, GroupState state, Acti
             _shards.Add(osd, lacking != PgInfo.NoShard ? lacking : FirstFree(MaskOf(state.Up)));
         }
     }
+
+    private bool IsLeftOut(OsdId osd) => state.Map.IsLeftOut(osd, state.Id.Pool);
 
     // It has never had an entry, so it can be any shard.
     private bool IsBlank(OsdId osd) => choice.InfoOf(osd).LastUpdate == PgVersion.Zero;

@@ -243,7 +243,12 @@ internal sealed class DamagedCopies(
     }
 
     // A clone shares its bytes with the object that it was made of, which may not have been cloned elsewhere.
-    public static int CandidatesOf(ObjectId id) => id.Snapshot == ObjectId.NoSnapshot ? 1 : 2;
+    private static int VersionsOf(ObjectId id) => id.Snapshot == ObjectId.NoSnapshot ? 1 : 2;
+
+    /// <summary>In how many ways a copy is asked for blocks: for those of each version, and then for the disk blocks of
+    /// each version's compressed pieces.</summary>
+    public static int CandidatesOf(ObjectId id, ClusterMap map) =>
+        VersionsOf(id) * (map.Level >= FormatLevel.PackedBlocks ? 2 : 1);
 
     private static ObjectId CandidateOf(ObjectId id, int candidate) =>
         candidate == 0 ? id : id.WithSnapshot(ObjectId.NoSnapshot);
@@ -253,7 +258,7 @@ internal sealed class DamagedCopies(
         ObjectId id = ObjectId.Decode(ref reader);
         int candidate = reader.ReadByte();
         List<uint> blocks = ReadBlocks(ref reader);
-        if (from == state.Primary && blocks.Count <= MostMendedBlocks && candidate < CandidatesOf(id))
+        if (from == state.Primary && blocks.Count <= MostMendedBlocks && candidate < 2 * VersionsOf(id))
         {
             FetchBlocks(from, id, candidate, blocks);
         }
@@ -261,6 +266,17 @@ internal sealed class DamagedCopies(
 
     public void FetchBlocks(OsdId asker, ObjectId id, int candidate, List<uint> blocks)
     {
+        if (candidate >= VersionsOf(id))
+        {
+            Epoch interval = state.Interval;
+            PackedBlocks
+                .ReadAsync(host.Store, state.Collection, CandidateOf(id, candidate - VersionsOf(id)), blocks, found =>
+                    AnswerFetch(asker, id, PgVersion.Zero, interval, found)
+                )
+                .Watch();
+            return;
+        }
+
         // A copy that is missing for any other reason than damage may be anything.
         bool isVersion =
             candidate == 0
@@ -309,28 +325,40 @@ internal sealed class DamagedCopies(
             return;
         }
 
-        if (!state.IsRemoved && fetch.Interval == state.History.SameIntervalSince)
+        var found = new List<(uint Block, BufferSegment Data)>();
+        for (int i = 0; i < fetch.Blocks.Count; i++)
         {
-            var found = new List<(uint Block, BufferSegment Data)>();
-            for (int i = 0; i < fetch.Blocks.Count; i++)
+            if (!fetch.Data[i].IsEmpty)
             {
-                if (!fetch.Data[i].IsEmpty)
-                {
-                    found.Add((fetch.Blocks[i], fetch.Data[i]));
-                }
-            }
-
-            if (fetch.Asker == state.Self)
-            {
-                answers.OnBlocksFound(state.Self, fetch.Wanted, fetch.Version, found);
-            }
-            else
-            {
-                SendBlocks(fetch.Asker, OsdMessageType.BlocksReply, fetch.Wanted, fetch.Version, null, found);
+                found.Add((fetch.Blocks[i], fetch.Data[i]));
             }
         }
 
+        AnswerFetch(fetch.Asker, fetch.Wanted, fetch.Version, fetch.Interval, found);
         StoreReads.Release(fetch.Data);
+    }
+
+    private void AnswerFetch(
+        OsdId asker,
+        ObjectId id,
+        PgVersion version,
+        Epoch interval,
+        List<(uint Block, BufferSegment Data)> found
+    )
+    {
+        if (state.IsRemoved || interval != state.Interval)
+        {
+            return;
+        }
+
+        if (asker == state.Self)
+        {
+            answers.OnBlocksFound(state.Self, id, version, found);
+        }
+        else
+        {
+            SendBlocks(asker, OsdMessageType.BlocksReply, id, version, null, found);
+        }
     }
 
     public void SendBlocks(
@@ -418,6 +446,21 @@ internal sealed class DamagedCopies(
     {
         // Shards are mended in the course of a survey, and the next survey sees what has come of it.
         bool isAnswered = rules.UsesMender;
+        if (PackedBlocks.Are(found))
+        {
+            Epoch interval = state.Interval;
+            PackedBlocks
+                .MendAsync(host.Store, state.Collection, id, found, _ =>
+                {
+                    if (isAnswered && !state.IsRemoved && interval == state.Interval)
+                    {
+                        ScanForDamage(asker, id, version);
+                    }
+                })
+                .Watch();
+            return;
+        }
+
         if (store.VersionOf(id) == version)
         {
             int mended = 0;

@@ -163,7 +163,7 @@ internal sealed class Mender : IMendingAnswers
             if (blocks.Count == 0)
             {
                 mending.NextBlock = 0;
-                if (source == holder || ++mending.Candidate == DamagedCopies.CandidatesOf(recovery.Object))
+                if (source == holder || ++mending.Candidate == DamagedCopies.CandidatesOf(recovery.Object, _state.Map))
                 {
                     mending.Candidate = 0;
                     mending.Source++;
