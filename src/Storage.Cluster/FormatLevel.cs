@@ -189,7 +189,7 @@ public static class FormatLevel
     /// name a disk that fails.</summary>
     public const byte LeftPools = NamedLosses;
 
-    /// <summary>OSDs send each other the disk blocks of compressed pieces; older ones would not answer.</summary>
+    /// <summary>OSDs exchange disk blocks and guesses of compressed pieces; older ones would take neither.</summary>
     public const byte PackedBlocks = NamedLosses;
 
     /// <summary>OSDs take the order to check their stores' own files; older ones would refuse it.</summary>

@@ -16,6 +16,7 @@ using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Disk;
 using Storage.Osd;
 using Storage.Reactor;
+using Storage.Reactor.Files;
 
 namespace Storage.Daemons;
 
@@ -86,6 +87,15 @@ public sealed class OsdProcess(
         }
     }
 
+    private void CheckOtherFiles(FileFindings findings)
+    {
+        FolderCheck.Run(folder, context.Home, () => DaemonFile.Read(folder, file.Role), findings);
+        if (OsdDisk.IdOf(folder) is { } store)
+        {
+            findings.Damaged.AddRange(new KeyHeaders(SmartSource.Installed.Folder).ReadDamage(store));
+        }
+    }
+
     // A last checkpoint only shortens the next start. Whoever replaces a hanging disk must not wait for it.
     private async Task CloseStoreAsync(DiskObjectStore store)
     {
@@ -150,8 +160,7 @@ public sealed class OsdProcess(
                         OpenReadCache = OpenReadCache,
                         OpenDatabaseProbe = OpenDatabaseProbe,
                         DatabaseReserveBytes = DatabaseReserveBytes,
-                        CheckOtherFiles = findings =>
-                            FolderCheck.Run(folder, context.Home, () => DaemonFile.Read(folder, file.Role), findings),
+                        CheckOtherFiles = CheckOtherFiles,
                     }
                 );
                 context.Web = WebPort.Open(context, options.ListenAddress, bind);

@@ -24,6 +24,15 @@ public interface ICompressingStore
     /// loop.</returns>
     Task<List<PackedBlock>> ReadPackedAsync(CollectionId collection, ObjectId id, IReadOnlyList<uint> blocks);
 
+    /// <summary>Guesses a block of a compressed piece that cannot be read, on the assumption that each of its bad disk
+    /// blocks has one flipped bit. About one in 100 000 other faults looks the same, so the caller has to check the
+    /// result.</summary>
+    /// <param name="collection">The collection.</param>
+    /// <param name="id">The object, which need not exist.</param>
+    /// <param name="block">The block's number.</param>
+    /// <returns>Null if the block is not compressed, or the damage is of another kind. Completes on the loop.</returns>
+    Task<byte[]?> GuessPackedAsync(CollectionId collection, ObjectId id, uint block);
+
     /// <summary>Writes over the bad disk blocks of an object's compressed pieces, where an offered one has the checksum
     /// that belongs there. So no content changes, and clones that share the piece are mended too.</summary>
     /// <param name="collection">The collection.</param>

@@ -43,6 +43,36 @@ public sealed class DamagedStoreTests
         );
     }
 
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(2, false)] // a guess needs a further block that proves it
+    public void ShardsWithAFlippedBitInTheirCompressedPiecesAreRepaired(int bitsInFirst, bool isRepaired)
+    {
+        using var stores = new DiskStores(3);
+        var cluster = new OsdCluster(3, layout: new StripeLayout(2, 1, 16 * Block), openStore: stores.Create);
+        cluster.EditPool(pool => pool with { Compression = PoolCompression.Lz4 });
+        cluster.WaitClean();
+        byte[] content = HalfRandom(32);
+        Assert.Equal(ResultCode.Ok, cluster.Write("object", content));
+        OsdId[] members = cluster.Monitor.Map.Locate(cluster.Group).Acting;
+        for (int shard = 0; shard < 2; shard++)
+        {
+            cluster.Loop.Run(stores.All[members[shard].Value].CheckpointAsync, TimeSpan.FromSeconds(10));
+            for (int bit = 0; bit < (shard == 0 ? bitsInFirst : 1); bit++)
+            {
+                stores.Spoil(members[shard].Value, content.AsSpan((((shard * 21) + 1) * Block) + 500 + (bit * 50), 32));
+            }
+        }
+
+        Assert.True(cluster.Daemon(members[0].Value).RequestScrub(cluster.Group, deep: true));
+        cluster.RunFor(30);
+        Assert.Equal(isRepaired, cluster.StateOf(cluster.Group) == "active+clean");
+        if (isRepaired)
+        {
+            Assert.Equal(content, cluster.Read("object"));
+        }
+    }
+
     [Fact]
     public void AnOsdChecksItsStoreAsOftenAsItsDataAndReportsWhatItCannotMend()
     {

@@ -26,6 +26,7 @@ internal static class SmartCommand
                     cancellation
                 );
                 DiskInventory.SaveEmpty();
+                DiskInventory.CheckKeyHeaders(NodeOptions.ClusterOf(run).Folder);
                 Table table = Terminal.Table("DEVICE", "MODEL", "SERIAL", "STATE", "DETAIL");
                 foreach (SmartReading disk in disks)
                 {

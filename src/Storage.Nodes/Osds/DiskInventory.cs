@@ -54,6 +54,24 @@ public static class DiskInventory
             select new EmptyDisk(disk.Path, disk.Bytes, $"{disk.Model} {disk.Serial}".Trim())
         );
 
+    /// <summary>Checks the key headers of a node's encrypted OSDs, and saves the verdicts for them. Needs root.
+    /// </summary>
+    public static void CheckKeyHeaders(string nodeFolder)
+    {
+        foreach (Guid store in Directory.GetDirectories(nodeFolder, "osd.*").Select(OsdDisk.IdOf).OfType<Guid>())
+        {
+            if (DiskSurvey.Search(store, needsDatabase: false).PartsOf(store) is { AreEncrypted: true } parts)
+            {
+                new KeyHeaders(SmartSource.Installed.Folder).Check(
+                    store,
+                    from part in parts.All
+                    where part.Partition is { IsEncrypted: true }
+                    select (part.Disk.Path, part.Partition!)
+                );
+            }
+        }
+    }
+
     /// <summary>Reads the SMART data of the disks of a node's OSDs, and saves it for them. Needs root.</summary>
     public static async Task<SmartReading[]> ReadSmartAsync(string nodeFolder, CancellationToken cancellation)
     {

@@ -322,6 +322,10 @@ public sealed class DiskObjectStore
         _parts.BlobMending.ReadAsync(collection, id, blocks);
 
     /// <inheritdoc/>
+    public Task<byte[]?> GuessPackedAsync(CollectionId collection, ObjectId id, uint block) =>
+        _parts.BlobMending.GuessAsync(collection, id, block);
+
+    /// <inheritdoc/>
     public Task<int> MendPackedAsync(CollectionId collection, ObjectId id, IReadOnlyList<PackedBlock> offered) =>
         _parts.BlobMending.MendAsync(collection, id, offered);
 

@@ -141,7 +141,7 @@ internal sealed class StoreParts : IDisposable
         Listing = new ObjectListing(Objects, database);
         Layout = new DataLayout(Objects);
         Mending = new BlockMending(Objects);
-        BlobMending = new BlobMending(Device, super, Objects, Pool, periods, Health, periodOver: OnReadsOver);
+        BlobMending = new BlobMending(Device, super, Objects, unpacker, Pool, periods, Health, periodOver: OnReadsOver);
         var reader = new BlockReader(
             loop,
             device,

@@ -3,14 +3,15 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Storage.Reactor.Files;
 
-/// <summary>Reads a file past the page cache, and so sees what the machine would find after a restart. Blocking.
-/// </summary>
+/// <summary>Reads a file or a device past the page cache, and so sees what the machine would find after a restart.
+/// Blocking.</summary>
 public sealed partial class UncachedFile : IDisposable
 {
     /// <summary>The bytes that one request to the disk reads ahead.</summary>
     public const int WindowBytes = 1 << 20;
 
     private const int Alignment = 4096;
+    private const int SeekEnd = 2;
     private const int ReadOnlyCloseOnExec = 0x80000;
     private static readonly int s_direct =
         RuntimeInformation.ProcessArchitecture == Architecture.Arm64 ? 0x10000 : 0x4000;
@@ -37,7 +38,7 @@ public sealed partial class UncachedFile : IDisposable
             file >= 0
                 ? new SafeFileHandle(file, ownsHandle: true)
                 : throw new IoException(Marshal.GetLastPInvokeError(), $"cannot open {path}");
-        Length = RandomAccess.GetLength(_file);
+        Length = Seek(_file, 0, SeekEnd); // a device has no size in its inode
     }
 
     /// <summary>Its bytes when it was opened.</summary>
@@ -105,6 +106,9 @@ public sealed partial class UncachedFile : IDisposable
             _filled += read > 0 ? read : throw new EndOfStreamException($"it ends at byte {_at + _filled}");
         }
     }
+
+    [LibraryImport("libc", EntryPoint = "lseek")]
+    private static partial long Seek(SafeFileHandle file, long offset, int origin);
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);

@@ -12,6 +12,7 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="device">The data device.</param>
 /// <param name="super">Says where a unit is.</param>
 /// <param name="objects">Has the block maps.</param>
+/// <param name="unpacker">Decompresses a guess.</param>
 /// <param name="pool">Memory for the units.</param>
 /// <param name="periods">Keeps units that are freed meanwhile from being given out again.</param>
 /// <param name="health">Ends it all.</param>
@@ -20,6 +21,7 @@ internal sealed class BlobMending(
     IBlockDevice device,
     Superblock super,
     OnodeCache objects,
+    BlobUnpacker unpacker,
     BufferPool pool,
     ReadPeriods periods,
     StoreHealth health,
@@ -34,7 +36,7 @@ internal sealed class BlobMending(
         List<PackedBlock> sound = [];
         await VisitUnitsAsync(collection, id, blocks, async (block, unit, checksum) =>
         {
-            if (await ReadUnitAsync(unit, checksum) is { } content)
+            if (await ReadUnitAsync(unit) is { } content && Crc32C.Compute(content) == checksum)
             {
                 sound.Add(new PackedBlock(block, content));
             }
@@ -51,13 +53,67 @@ internal sealed class BlobMending(
         int mended = 0;
         await VisitUnitsAsync(collection, id, offered.Select(one => one.Block), async (_, unit, checksum) =>
         {
-            if (byChecksum.Contains(checksum) && await ReadUnitAsync(unit, checksum) is null && health.IsRunning)
+            if (
+                byChecksum.Contains(checksum)
+                && (await ReadUnitAsync(unit) is not { } own || Crc32C.Compute(own) != checksum)
+                && health.IsRunning
+            )
             {
                 mended += await WriteUnitAsync(unit, byChecksum[checksum].First()) ? 1 : 0;
             }
         });
         return mended;
     }
+
+    /// <inheritdoc cref="ICompressingStore.GuessPackedAsync"/>
+    public async Task<byte[]?> GuessAsync(CollectionId collection, ObjectId id, uint block)
+    {
+        int index = (int)(block % Chunk.Blocks);
+        if (
+            ChunkOf(collection, id, block) is not { } chunk
+            || chunk.OverlayAt(index) is not null
+            || !chunk.IsInBlob(index)
+        )
+        {
+            return null;
+        }
+
+        (Blob blob, int first, _) = chunk.Blobs![chunk.FindBlob(index)];
+        byte[] stored = new byte[blob.Units * BlockSize];
+        await VisitUnitsAsync(collection, id, [block], async (_, unit, checksum) =>
+        {
+            if (await ReadUnitAsync(unit) is { } content)
+            {
+                FlipOneBit(content, Crc32C.Compute(content) ^ checksum);
+                content.CopyTo(stored, (unit - blob.Unit) * BlockSize);
+            }
+        });
+        return health.IsRunning && unpacker.TryUnpack(blob, stored, out ReadOnlySpan<byte> plain)
+            ? plain.Slice((index - first) * BlockSize, BlockSize).ToArray()
+            : null;
+    }
+
+    // A flipped bit changes a CRC by a value that depends only on the bit's distance from the end.
+    private static void FlipOneBit(Span<byte> bytes, uint difference)
+    {
+        const uint Polynomial = 0x82F63B78;
+        uint change = Polynomial;
+        for (int bit = (bytes.Length * 8) - 1; bit >= 0 && difference != 0; bit--)
+        {
+            if (change == difference)
+            {
+                bytes[bit / 8] ^= (byte)(1 << (bit % 8));
+                return;
+            }
+
+            change = (change >> 1) ^ ((change & 1) * Polynomial);
+        }
+    }
+
+    private Chunk? ChunkOf(CollectionId collection, ObjectId id, uint block) =>
+        objects.Find(collection, id) is { } onode && (long)block * BlockSize < onode.Size
+            ? objects.GetChunk(onode, (int)(block / Chunk.Blocks), create: false)
+            : null;
 
     private async Task VisitUnitsAsync(
         CollectionId collection,
@@ -91,11 +147,7 @@ internal sealed class BlobMending(
     private List<Blob> BlobsOf(CollectionId collection, ObjectId id, uint block)
     {
         int index = (int)(block % Chunk.Blocks);
-        if (
-            objects.Find(collection, id) is not { } onode
-            || (long)block * BlockSize >= onode.Size
-            || objects.GetChunk(onode, (int)(block / Chunk.Blocks), create: false) is not { } chunk
-        )
+        if (ChunkOf(collection, id, block) is not { } chunk)
         {
             return [];
         }
@@ -106,15 +158,15 @@ internal sealed class BlobMending(
             : [];
     }
 
-    /// <returns>Null if the unit is bad.</returns>
-    private async Task<byte[]?> ReadUnitAsync(long unit, uint checksum)
+    /// <returns>Null if the disk refuses.</returns>
+    private async Task<byte[]?> ReadUnitAsync(long unit)
     {
         PageBuffer page = pool.Rent(BlockSize);
         var io = new AwaitableCompletion();
         device.Read(super.UnitOffset(unit), page.Slice(0, BlockSize), io);
         byte[]? content = await io.Task == BlockSize ? page.Span[..BlockSize].ToArray() : null;
         page.Release();
-        return content is not null && Crc32C.Compute(content) == checksum ? content : null;
+        return content;
     }
 
     // A write that fails or is torn leaves the unit as bad as it was.

@@ -102,7 +102,8 @@ internal sealed class DamageSurvey
             .SequenceEqual(Sources.Select(held => (held.Osd, held.Version, held.Shard)));
 
     /// <summary>Computes rows from the blocks that certainly belong to the version.</summary>
-    public SolvedRows Solve(RowRange rows, List<HeldRows> answers) => new(Geometry!, rows, answers, IsCurrent);
+    public SolvedRows Solve(RowRange rows, List<HeldRows> answers) =>
+        new(Geometry!, rows, WithProvenGuesses(rows, answers), IsCurrent);
 
     /// <summary>Computes rows with the blocks of any other version where those do not suffice. Only the checksum of a
     /// damaged block can tell whether the result is right.</summary>
@@ -144,6 +145,34 @@ internal sealed class DamageSurvey
             && bytes.From < (row + 1L) * StripeLayout.BlockBytes
             && bytes.To > (long)row * StripeLayout.BlockBytes
         );
+
+    // An OSD's guess at its own block counts if the row has a block more than it needs, and all fit the parity.
+    private List<HeldRows> WithProvenGuesses(RowRange rows, List<HeldRows> answers)
+    {
+        if (!answers.Exists(held => held.Guessed != 0))
+        {
+            return answers;
+        }
+
+        List<HeldRows> hopeful = answers.ConvertAll(held => held with { Sound = held.Sound | held.Guessed });
+        using var trial = new SolvedRows(Geometry!, rows, hopeful, IsCurrent);
+        ulong proven = 0;
+        for (int index = 0; index < rows.Count; index++)
+        {
+            int row = rows.First + index;
+            uint known = ((1u << Geometry!.DataShards) - 1) & ~Geometry.DataIn(row);
+            bool fits = true;
+            foreach (HeldRows held in hopeful.Where(held => held.IsSound(index) && IsCurrent(held, row)))
+            {
+                known |= 1u << held.Shard;
+                fits &= held.BlockAt(index).Span.SequenceEqual(trial.BlockOf(held.Shard, row).Span);
+            }
+
+            proven |= fits && BitOperations.PopCount(known) > Geometry.DataShards ? 1UL << index : 0;
+        }
+
+        return answers.ConvertAll(held => held with { Sound = held.Sound | (held.Guessed & proven) });
+    }
 
     private bool AreEnough(Func<HeldRows, bool> counts) =>
         Geometry is not null && Sources.Where(counts).DistinctBy(held => held.Shard).Count() >= Geometry.DataShards;

@@ -10,7 +10,7 @@ namespace Storage.Osd;
 /// <param name="Version">Of what it has; Zero if nothing can be concluded from that.</param>
 /// <param name="Shard">Which shard that is; 0 for a whole copy.</param>
 /// <param name="Sound">A bit for each row that it could read, the lowest for the first.</param>
-/// <param name="Data">All rows; empty if none is sound.</param>
+/// <param name="Data">All rows; empty if none is sound or guessed.</param>
 internal sealed record HeldRows(OsdId Osd, PgVersion Version, int Shard, ulong Sound, BufferSegment Data)
 {
     /// <summary>The most rows of one request.</summary>
@@ -18,6 +18,9 @@ internal sealed record HeldRows(OsdId Osd, PgVersion Version, int Shard, ulong S
 
     /// <summary>The answer to a request for no rows, if the OSD has any version of the object.</summary>
     public ObjectDescription? Description { get; init; }
+
+    /// <summary>A bit for each row that it could not read, and of which <see cref="Data"/> has a guess.</summary>
+    public ulong Guessed { get; init; }
 
     /// <exception cref="MalformedDataException">It is no answer for these rows.</exception>
     public static HeldRows Decode(
@@ -31,8 +34,9 @@ internal sealed record HeldRows(OsdId Osd, PgVersion Version, int Shard, ulong S
         var held = new HeldRows(from, reader.ReadPgVersion(), reader.ReadByte(), reader.ReadUInt64(), data)
         {
             Description = reader.ReadBoolean() ? ObjectDescription.Decode(ref reader, layout) : null,
+            Guessed = reader.Remaining > 0 ? reader.ReadUInt64() : 0,
         };
-        return held.Shard < (layout?.Shards ?? 1) && data.Length == (held.Sound == 0 ? 0 : rows.Bytes)
+        return held.Shard < (layout?.Shards ?? 1) && data.Length == ((held.Sound | held.Guessed) == 0 ? 0 : rows.Bytes)
             ? held
             : throw new MalformedDataException($"{data.Length} bytes of shard {held.Shard} for {rows.Count} rows");
     }
@@ -44,6 +48,10 @@ internal sealed record HeldRows(OsdId Osd, PgVersion Version, int Shard, ulong S
         writer.WriteUInt64(Sound);
         writer.WriteBoolean(Description is not null);
         Description?.Encode(writer);
+        if (Guessed != 0)
+        {
+            writer.WriteUInt64(Guessed);
+        }
     }
 
     /// <summary>Whether it could read a row, counted from the first one that was asked for.</summary>

@@ -68,13 +68,30 @@ internal sealed class SalvageServer(IGroupMessages host, GroupState state, Group
         }
 
         Epoch interval = state.Interval;
-        new TolerantRead(reads, stored, rows, OnRead).Start();
 
-        void OnRead(ulong sound, BufferSegment data)
+        // Copies have the same pieces, and mend them with each other's disk blocks. Shards have not.
+        Func<uint, Task<byte[]?>>? guess =
+            state.Layout is not null
+            && state.Map.Level >= FormatLevel.PackedBlocks
+            && host.Store is ICompressingStore packed
+                ? block => packed.GuessPackedAsync(state.Collection, stored, block)
+                : null;
+        new TolerantRead(reads, stored, rows, guess, OnRead).Start();
+
+        void OnRead(ulong sound, ulong guessed, BufferSegment data)
         {
             if (!state.IsRemoved && interval == state.Interval)
             {
-                done(store.VersionOf(stored) == version ? held with { Sound = sound, Data = data } : nothing);
+                done(
+                    store.VersionOf(stored) == version
+                        ? held with
+                        {
+                            Sound = sound,
+                            Guessed = guessed,
+                            Data = data,
+                        }
+                        : nothing
+                );
             }
         }
     }
@@ -88,13 +105,19 @@ internal sealed class SalvageServer(IGroupMessages host, GroupState state, Group
     }
 
     // Reads all rows at once, and one by one if that fails.
-    private sealed class TolerantRead(StoreReads reads, ObjectId id, RowRange rows, Action<ulong, BufferSegment> done)
-        : IReadOwner
+    private sealed class TolerantRead(
+        StoreReads reads,
+        ObjectId id,
+        RowRange rows,
+        Func<uint, Task<byte[]?>>? guess,
+        Action<ulong, ulong, BufferSegment> done
+    ) : IReadOwner
     {
         private const int AllRows = -1;
 
         private readonly BufferSegment _data = ShardBlocks.Pad(default, rows.Bytes);
         private ulong _sound;
+        private ulong _guessed;
         private int _pending = 1;
 
         public void Start() => reads.Start(this, AllRows, id, rows.Offset, rows.Bytes);
@@ -115,10 +138,31 @@ internal sealed class SalvageServer(IGroupMessages host, GroupState state, Group
                     reads.Start(this, i, id, rows.Offset + (i * BlockBytes), BlockBytes);
                 }
             }
+            else if (status == ReadStatus.ChecksumMismatch && guess is not null)
+            {
+                GuessAsync(guess, index).Watch();
+                return;
+            }
 
+            EndOne();
+        }
+
+        private async Task GuessAsync(Func<uint, Task<byte[]?>> ask, int index)
+        {
+            if (await ask((uint)(rows.First + index)) is { } content)
+            {
+                _data.Slice(index * BlockBytes, BlockBytes).FillAndSum(content);
+                _guessed |= 1UL << index;
+            }
+
+            EndOne();
+        }
+
+        private void EndOne()
+        {
             if (--_pending == 0)
             {
-                done(_sound, _sound == 0 ? default : _data);
+                done(_sound, _guessed, (_sound | _guessed) == 0 ? default : _data);
                 _data.Buffer!.Release();
             }
         }
