@@ -129,6 +129,20 @@ public sealed class OfflineGroupsTests
     }
 
     [Fact]
+    public void APgThatIsRemovedFromAllItsOsdsKnowsThatItHasLostItsLog()
+    {
+        Array.ForEach(_members, _cluster.Crash);
+        Array.ForEach(_members, osd => Offline(osd, store => OfflineGroups.RemoveAsync(store, Collection)));
+        Array.ForEach(_members, _cluster.Start);
+        _cluster.RunFor(10);
+        _cluster.WaitClean();
+
+        const string Data = "volume_data.00000000000000a1.0000000000000000";
+        ObjectOperation read = new ObjectOperation().Add(OperationCode.Read, 0, 100);
+        Assert.Equal(ResultCode.IoError, new SnapshotKit(_cluster).Run(Data, read));
+    }
+
+    [Fact]
     public void AnImportThatWouldHarmTheOsdIsRefused()
     {
         _cluster.Crash(_others[0]);

@@ -67,6 +67,11 @@ public static class OfflineGroups
 
         var transaction = new Transaction();
         GroupStore.MarkForRemoval(transaction, collection.Group);
+        if (store.ListCollections().Contains(CollectionId.Meta))
+        {
+            RemovedGroups.Note(transaction, collection.Group);
+        }
+
         var objects = new List<ObjectId>();
         ObjectId? from = null;
         long count = 1;

@@ -30,7 +30,10 @@ internal sealed class LostLogCheck(IGroupEnvironment host, GroupState state)
 
         // Without any copy that has ever served, a survivor proves nothing: an operator may have removed its shard.
         return started == Epoch.None
-            ? history.LastEpochStarted != Epoch.None || history.HasGap || bereft.Any()
+            ? history.LastEpochStarted != Epoch.None
+                || history.HasGap
+                || bereft.Any()
+                || RemovedGroups.Has(host.Store, state.Id)
             : bereft.Any(interval => LacksWitness(interval, started));
     }
 
