@@ -4,6 +4,7 @@ using System.Text;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
@@ -39,6 +40,7 @@ public static class S3Server
             sockets.MaxReadBufferSize = 128 << 10;
         });
         builder.Services.AddSingleton<IMemoryPoolFactory<byte>, SocketMemory>();
+        builder.Services.AddSingleton(_ => new FreezeGuard(TimeProvider.System));
         builder.Services.Configure<KestrelServerOptions>(kestrel =>
         {
             kestrel.AddServerHeader = false;
@@ -82,7 +84,9 @@ public static class S3Server
             });
         });
         WebApplication app = builder.Build();
-        app.Run(gateway.HandleAsync);
+        FreezeGuard guard = app.Services.GetRequiredService<FreezeGuard>();
+        RequestDelegate serve = gateway.HandleAsync;
+        app.Run(context => guard.HandleAsync(context, serve));
         return app;
     }
 }
