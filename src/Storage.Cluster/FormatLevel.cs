@@ -203,6 +203,10 @@ public static class FormatLevel
     /// forgotten. Older OSDs could not read these records.</summary>
     public const byte ForgottenWrites = NamedLosses;
 
+    /// <summary>S3's small records have a second place, and OSDs mark older copies of them and of index shards. Older
+    /// gateways would leave the second place stale, and pass over the mark.</summary>
+    public const byte S3SecondPlaces = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

@@ -279,6 +279,19 @@ public sealed class DiagnosisTests
     }
 
     [Fact]
+    public void ABucketWithALostIndexIsDamagedAndItsNeighboursAreNot()
+    {
+        _contents = _contents with
+        {
+            Buckets = BucketHealth.None.With([new("photos", 1, "1.0", "a shard")], [], default),
+        };
+        Assert.StartsWith("S3 has lost 1 part of its indexes", Look().Headline, StringComparison.Ordinal);
+        Assert.Equal(DataState.Damaged, AskData(names: true).OfBucket("photos", ["vms"]));
+        Assert.Equal(DataState.Healthy, AskData(names: true).OfBucket("films", ["vms"]));
+        Assert.Equal(DataState.Unknown, AskData(names: false).OfBucket("photos", ["vms"]));
+    }
+
+    [Fact]
     public void DamageIsOnlyThatOfTheVolumesThatASearchHasNamed()
     {
         _edit = group => group.Group == new PgId(1, 0) ? group with { LostObjects = 2 } : group;

@@ -28,6 +28,8 @@ public sealed class HealthTests
             { "AUTHORITY_STILL_TRUSTED", "x may still trust an authority that was dropped" },
             { "DAEMON_NODE_RIGHTS", "osd.1 on b has no identity of its own" },
             { "OSD_NOT_CONVERTED", "osd.1 on osd1 has its database on the system disk" },
+            { "BUCKET_INDEX_LOST", "the index of bucket photos: all keys, in pg 2.3" },
+            { "BUCKET_WORK_UNFINISHED", "the removal of bucket old has made no progress for at least 11 minutes" },
             { "BUCKET_UNCOUNTED", "bucket stuck has waited for its count for at least 31 minutes" },
             { "CERTIFICATE_EXPIRING", "the certificate of node.a is valid until" },
             { "CERTIFICATE_EXPIRED", "the certificate of node.a is valid until" },
@@ -337,6 +339,25 @@ public sealed class HealthTests
                     }
                 });
                 break;
+            case "BUCKET_INDEX_LOST":
+                Audit(0, [new("photos", 2, "2.3", "the index of bucket photos: all keys")]);
+                break;
+            case "BUCKET_WORK_UNFINISHED":
+                Audit(0, [], ("the removal of bucket old", "a"), ("the resharding of bucket big", "1"));
+                Audit(9, [], ("the removal of bucket old", "a"), ("the resharding of bucket big", "2"));
+                Assert.Empty(Findings());
+                Audit(11, [], ("the removal of bucket old", "a"), ("the resharding of bucket big", "2"));
+                Assert.Equal(1, Assert.Single(Findings()).Count);
+                break;
+
+                void Audit(int minute, BucketLoss[] losses, params (string, string)[] work) =>
+                    _quorum = _quorum with
+                    {
+                        Contents = _quorum.Contents with
+                        {
+                            Buckets = _quorum.Contents.Buckets.With(losses, work, TimeSpan.FromMinutes(minute)),
+                        },
+                    };
             case "BUCKET_UNCOUNTED":
                 Poll(0, "again", "stuck");
                 Poll(29, "stuck");

@@ -51,6 +51,37 @@ public sealed class UnfoundTests
     }
 
     [Fact]
+    public void AnIndexShardOfS3ThatGoesBackSaysSo()
+    {
+        const string Shard = BucketObjects.ShardPrefix + "1.0";
+        (OsdCluster cluster, OsdId holder, OsdId other) = WithUnfound(
+            cluster =>
+            {
+                cluster.EditPool(pool => pool with { Application = ProtectedPools.S3Application });
+                Assert.Equal(ResultCode.Ok, cluster.Write(Shard, Bytes("one")));
+            },
+            cluster => Assert.Equal(ResultCode.Ok, cluster.Write(Shard, Bytes("two"))),
+            _ => true
+        );
+        Lose(cluster, holder);
+        Assert.True(cluster.Daemon(other.Value).TryGiveUpUnfound(cluster.Group, true, out string text), text);
+        ObjectOperation compare = new ObjectOperation().AddAttribute(
+            OperationCode.CompareAttribute,
+            BucketObjects.StateAttribute,
+            Bytes(BucketObjects.OlderCopy)
+        );
+        using Client.OperationResult result = cluster.Loop.Run(
+            () =>
+                cluster.Client.ExecuteAsync(OsdCluster.Pool, Shard, compare, default(Client.OperationContext)).AsTask(),
+            TimeSpan.FromMinutes(1)
+        );
+        Assert.Equal(ResultCode.Ok, result.Result);
+        cluster.Start(holder.Value);
+        cluster.WaitClean();
+        cluster.AssertCopiesEqual(cluster.Group, [Shard]);
+    }
+
+    [Fact]
     public void WhatWasGivenUpStaysSoForAMemberThatCatchesUpLater()
     {
         (OsdCluster cluster, OsdId holder, OsdId other) = WithUnfound();

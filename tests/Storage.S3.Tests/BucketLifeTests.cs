@@ -142,7 +142,10 @@ public sealed class BucketLifeTests
         Assert.Empty(world.Cluster.Names(DataPool));
         await world.Users(full).RemoveAsync("tester", default);
         await world.CollectAsync(TimeSpan.FromDays(4), full);
-        Assert.Equal([Incarnations.ObjectName, WorkLists.ObjectName], world.Cluster.Names(IndexPool));
+        Assert.Equal(
+            [RecordPlace.SecondNameOf(Incarnations.ObjectName), Incarnations.ObjectName, WorkLists.ObjectName],
+            world.Cluster.Names(IndexPool)
+        );
     }
 
     [Fact]

@@ -35,12 +35,13 @@ public sealed class InterruptedIdentityTests
                 bool isAttached = false;
                 foreach (string[] step in s_lifeOfPolicy)
                 {
+                    int writes = mortal.Writes;
                     if ((await owner.TryCallAsync("iam", step[0], step[1..])).Status != 200)
                     {
-                        // A step is one write, so it needs repeating only if that has not reached the cluster.
+                        // A step's first write decides, so it needs repeating only if that has not reached the cluster.
                         Assert.True(mortal.IsReached && fate != Fate.Repeated, $"{step[0]} has failed: {fate}");
                         owner = world.Later(world.Bob);
-                        if (fate == Fate.DiesBefore)
+                        if (fate == Fate.DiesBefore && mortal.Writes == writes + 1)
                         {
                             await owner.CallAsync("iam", step[0], step[1..]);
                         }

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Grpc.Core;
+using Microsoft.Extensions.Logging.Abstractions;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
@@ -9,6 +10,7 @@ using Storage.Messaging;
 using Storage.Rpc.Admin;
 using Storage.S3;
 using Storage.S3.Buckets;
+using Storage.S3.Users;
 using Storage.Tests.Kit.Client;
 using Storage.Volumes;
 using Xunit;
@@ -113,6 +115,35 @@ public sealed class ProofServiceTests
             return AnswerWith(lost);
         });
         AssertUnknown(pg, await ProveAsync(ProofSubject.Volume, "pool/vm"));
+    }
+
+    [Fact]
+    public async Task ABucketWithALostShardIsNamedAndNotVerifiedUntilTheLossIsAccepted()
+    {
+        var buckets = new OperatorBuckets(_client, TimeProvider.System, NullLogger.Instance);
+        await buckets.Users.CreateAsync("owner", "", "", "", default);
+        await buckets.CreateAsync(new OwnedBucket("photos", "owner"), default);
+        await buckets.CreateAsync(new OwnedBucket("sound", "owner"), default);
+        Assert.True((await ProveAsync(ProofSubject.Bucket, "photos")).Verified);
+
+        string shard = $"index.{(await buckets.FindAsync("photos", default)).Id}.1";
+        ObjectOperation remove = new ObjectOperation().Add(OperationCode.Remove);
+        (await _client.ExecuteAsync(buckets.IndexPool!.Value, shard, remove, default(OperationContext))).Dispose();
+        Assert.False((await ProveAsync(ProofSubject.Bucket, "photos")).Verified);
+        Assert.False((await ProveAsync(ProofSubject.Pool, new S3Options().IndexPool)).Verified);
+        Assert.True((await ProveAsync(ProofSubject.Bucket, "sound")).Verified);
+        Assert.Equal(
+            $"the index of bucket photos: shard 1, with 1 in {new S3Options().IndexShards} keys",
+            LossText.SubjectOf(Assert.Single((await RepairAsync("", false)).Losses))
+        );
+
+        await Assert.ThrowsAsync<ServiceException>(() => RepairAsync("photos", false));
+        await Assert.ThrowsAsync<ServiceException>(() => RepairAsync("sound", true));
+        Assert.Empty((await RepairAsync("photos", true)).Losses);
+        Assert.True((await ProveAsync(ProofSubject.Bucket, "photos")).Verified);
+
+        Task<LossList> RepairAsync(string name, bool isSure) =>
+            _services.Losses.RepairAsync(new LossRequest { Accept = name, Confirmed = isSure }, Caller.Self, default);
     }
 
     private static void AssertUnknown(PgInfo pg, ProofReport report)

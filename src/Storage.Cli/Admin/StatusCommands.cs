@@ -327,8 +327,7 @@ internal static class StatusCommands
 
         if (status.Proof is { } proof)
         {
-            string loss = status.Recovery is { LostObjects: > 0 } ? "data is lost; the rest is " : "";
-            console.WriteLine($"    copies:  {loss}{proof.Describe(Amount.ShortTime)}");
+            console.WriteLine($"    copies:  {proof.Describe(Amount.ShortTime)}");
         }
 
         PrintProgress(console, status);

@@ -13,14 +13,43 @@ internal static class LossCommands
 {
     private static readonly Option<string> s_pg = new("--pg") { Description = "Only this PG, as in 2.1f." };
 
+    private static readonly Option<string> s_accept = new("--accept")
+    {
+        Description = "Give up the lost index shards of this bucket, or this lost record of S3.",
+        HelpName = "NAME",
+    };
+
+    private static readonly Option<bool> s_sure = new("--yes-i-really-mean-it")
+    {
+        Description = "Confirm --accept: the lost keys answer 404 from now on.",
+    };
+
     public static Command Build() =>
         StorageCommand.Group(
             "lost",
             "Data that cannot be read because too many of its copies or shards are damaged or gone.",
-            Of("ls", "Names that data by volume and offset, or by bucket and key.", losses => losses.ListAsync),
             Of(
-                "repair",
-                "Fills lost object maps anew, and forgets lost bytes outside of volumes. Changes no user's data.",
+                new Verb("ls", "Names that data by volume and offset, or by bucket and key.", "storage lost ls")
+                {
+                    s_pg,
+                },
+                _ => new LossRequest(),
+                losses => losses.ListAsync
+            ),
+            Of(
+                new Verb(
+                    "repair",
+                    "Fills lost object maps anew, and forgets lost bytes outside of volumes. Changes no user's data, "
+                        + "unless it accepts the loss of a bucket's index.",
+                    "storage lost repair",
+                    "storage lost repair --accept photos --yes-i-really-mean-it"
+                )
+                {
+                    s_pg,
+                    s_accept,
+                    s_sure,
+                },
+                run => new LossRequest { Accept = run.Get(s_accept) ?? "", Confirmed = run.Get(s_sure) },
                 losses => losses.RepairAsync
             )
         );
@@ -36,6 +65,11 @@ internal static class LossCommands
         if (list.Losses.Count > 0)
         {
             console.Write(table);
+        }
+
+        foreach (string advice in LossText.AdviceOf(list))
+        {
+            Console.Out.WriteLine(advice); // not wrapped, so that it can be copied
         }
 
         if (list.IncompletePgs.Count > 0 || list.Losses.Count == 0)
@@ -102,7 +136,10 @@ internal static class LossCommands
                 limit.Token
             );
             return list
-                .Losses.Where(loss => state is null || loss.State == state)
+                .Losses.Where(loss =>
+                    state is null
+                    || (loss.State == state && loss.Kind is not (LossText.BucketIndex or LossText.S3Record))
+                )
                 .Take(10)
                 .Select(loss => $"{LossText.SubjectOf(loss)}: {LossText.LengthOf(loss)} bytes at offset {loss.Offset}");
         }
@@ -114,14 +151,15 @@ internal static class LossCommands
     }
 
     private static Verb Of(
-        string name,
-        string description,
+        Verb verb,
+        Func<Invocation, LossRequest> requestOf,
         Func<LossService, Func<LossRequest, Caller, CancellationToken, Task<LossList>>> method
     ) =>
-        new Verb(name, description, $"storage lost {name}") { s_pg }.Does(
+        verb.Does(
             async (run, cancellation) =>
             {
-                var request = new LossRequest { Pg = run.Get(s_pg) ?? "" };
+                LossRequest request = requestOf(run);
+                request.Pg = run.Get(s_pg) ?? "";
                 LossList list = await run.CallAsync(
                     (services, caller) => method(services.Losses)(request, caller, cancellation),
                     cancellation

@@ -52,7 +52,8 @@ internal static class ProveCommands
         var group = new Argument<string>("PG") { Description = "The PG, as in 1.2a." };
         return new Verb(
             "pg",
-            "A PG's newest comparisons (receipts), each chained to the one before. Exit code 1 if there is a gap.",
+            "A PG's newest comparisons (receipts), each chained to the one before. Exit code 1 if there is a gap, or "
+                + "if the PG has lost data.",
             "storage prove pg 1.2a"
         )
         {
@@ -65,7 +66,20 @@ internal static class ProveCommands
                     cancellation
                 );
                 run.Print(receipts, console => console.Write(TableOf(receipts)));
-                return receipts.Any(one => one.Gap) ? Verb.Failure : 0;
+                LossList lost = await run.CallAsync(
+                    (services, caller) =>
+                        services.Losses.ListAsync(new LossRequest { Pg = run.Get(group) }, caller, cancellation),
+                    cancellation
+                );
+                bool mayLack = lost.Losses.Count + lost.IncompletePgs.Count > 0;
+                if (mayLack)
+                {
+                    await Console.Error.WriteLineAsync(
+                        $"not verified: data is or may be lost; see 'storage lost ls --pg {run.Get(group)}'"
+                    );
+                }
+
+                return mayLack || receipts.Any(one => one.Gap) ? Verb.Failure : 0;
             }
         );
     }

@@ -71,6 +71,19 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode BucketIndexLost { get; } =
+        s_data.Error(
+            "BUCKET_INDEX_LOST",
+            """
+            A shard of a bucket's index is lost or has gone back to an older version, or both places of a record of S3
+            have. Requests for those keys, and listings that include them, answer errors.
+            """,
+            """
+            `storage lost ls` names the buckets and the ranges of keys. The check ends when you
+            [accept the loss](../operate/damaged-data.md#a-lost-index).
+            """
+        );
+
     public static HealthCode ObjectUnfound { get; } =
         s_data.Error(
             "OBJECT_UNFOUND",

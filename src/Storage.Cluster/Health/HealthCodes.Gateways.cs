@@ -113,6 +113,16 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode BucketWorkUnfinished { get; } =
+        s_gateways.Warning(
+            "BUCKET_WORK_UNFINISHED",
+            "The removal of a bucket, or the resharding of its index, has made no progress for 10 minutes.",
+            """
+            The bucket serves meanwhile. S3 gateways take the work up again within two hours, so check that one runs,
+            and read its log.
+            """
+        );
+
     public static HealthCode BucketUncounted { get; } =
         s_gateways.Warning(
             "BUCKET_UNCOUNTED",

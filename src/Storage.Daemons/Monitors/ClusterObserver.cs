@@ -126,6 +126,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the inventory of lost data", s_look, TakeInventoryAsync),
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync),
             RepeatAsync("the count of volumes", TimeSpan.FromSeconds(15), contents.CountVolumesAsync),
+            RepeatAsync("the audit of buckets", TimeSpan.FromSeconds(2), contents.AuditBucketsAsync),
             RepeatAsync("the names of damaged data", s_look, contents.NameDamageAsync),
             RepeatAsync("the delivery of messages", TimeSpan.FromSeconds(1), _courier.TickAsync),
             RepeatAsync("the upkeep of logins", TimeSpan.FromSeconds(1), KeepLoginsAsync),

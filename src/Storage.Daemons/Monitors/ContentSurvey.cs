@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Monitor;
 using Storage.Monitor.Status;
@@ -13,8 +14,10 @@ internal sealed class ContentSurvey(ClusterObserver view, MonitorDaemon daemon)
 {
     private const int RestPerWork = 50;
     private static readonly TimeSpan s_longestRest = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan s_betweenAudits = TimeSpan.FromSeconds(30);
 
     private readonly Lock _lock = new();
+    private (Epoch Epoch, long At, TimeSpan Took) _audited;
     private long _namedAt;
 
     public async Task CountVolumesAsync(CancellationToken cancellation)
@@ -56,7 +59,7 @@ internal sealed class ContentSurvey(ClusterObserver view, MonitorDaemon daemon)
 
         var watch = Stopwatch.StartNew();
         LossList found = await (await view.OpenClientAsync(cancellation)).CallAsync(services =>
-            services.Losses.ListAsync(new LossRequest(), Caller.Self, cancellation)
+            services.Losses.ListStoredAsync("", cancellation)
         );
         var damage = new NamedDamage(objects, Names(loss => loss.Volume.Split('@')[0]), Names(loss => loss.Bucket));
         Change(contents => contents with { Damage = found.IncompletePgs.Count == 0 ? damage : null });
@@ -64,6 +67,49 @@ internal sealed class ContentSurvey(ClusterObserver view, MonitorDaemon daemon)
         await RestAsync(watch, cancellation);
 
         string[] Names(Func<Loss, string> of) => [.. found.Losses.Select(of).Where(name => name.Length > 0).Distinct()];
+    }
+
+    // A PG loses a shard when OSDs start or are given up, and an operator waits for an accepted loss to leave health.
+    // Otherwise the audit takes a fiftieth of the time at most, because it reads each record and each shard.
+    public async Task AuditBucketsAsync(CancellationToken cancellation)
+    {
+        if (!daemon.IsLeader || view.Map.FindPool(new S3.S3Options().IndexPool) is not { } index)
+        {
+            _audited = default;
+            Change(contents => contents with { Buckets = BucketHealth.None });
+            return;
+        }
+
+        Epoch epoch = view.Map.Osds.SelectMany(osd => (Epoch[])[osd.UpFrom, osd.LostAt]).DefaultIfEmpty().Max();
+        bool isUrgent = epoch != _audited.Epoch || daemon.Contents.Buckets.Losses.Count > 0;
+        TimeSpan rest = isUrgent ? _audited.Took * 4 : s_betweenAudits + (_audited.Took * RestPerWork);
+        if (Stopwatch.GetElapsedTime(_audited.At) < rest)
+        {
+            return;
+        }
+
+        MonitorDataClient client = await view.OpenClientAsync(cancellation);
+        long began = Stopwatch.GetTimestamp();
+        BucketAudit audit = await client.CallAsync(services => services.Losses.AuditBucketsAsync(cancellation));
+        if (audit.Unfinished is not { } unfinished)
+        {
+            return; // a PG does not serve, which health says; what was found before still holds
+        }
+
+        _audited = (epoch, Stopwatch.GetTimestamp(), Stopwatch.GetElapsedTime(began));
+        BucketHealth found = daemon.Contents.Buckets.With(
+            [
+                .. audit.List.Losses.Select(one => new BucketLoss(
+                    one.Bucket,
+                    index.Id,
+                    one.Pg,
+                    LossText.SubjectWithoutKeysOf(one)
+                )),
+            ],
+            unfinished.Select(work => ($"the {work.Work} of bucket {work.Bucket}", work.Progress)),
+            Stopwatch.GetElapsedTime(0)
+        );
+        Change(contents => contents with { Buckets = found });
     }
 
     private static Task RestAsync(Stopwatch work, CancellationToken cancellation) =>

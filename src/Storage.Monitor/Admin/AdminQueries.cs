@@ -86,7 +86,7 @@ internal sealed partial class AdminQueries(
             Usage = Usage(map, views),
             ClientIo = ToProto(rates),
             Recovery = Recovery(map, views, rates),
-            Proof = Proofs.Sum(views, leader.Statistics),
+            Proof = Proofs.Sum(views, leader.Statistics, view.Contents.Buckets),
             Upgrade = UpgradeProgress.Of(map, leader.Statistics, view),
             Gateways = Gateways.GatewayAdminVerbs.Summarize(leader.Gateways),
             Shares = (uint)ShareRecord.AllOf(Map).Count(),

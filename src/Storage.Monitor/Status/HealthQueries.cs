@@ -86,6 +86,8 @@ internal sealed class HealthQueries(MapState state, MapLeader leader, Func<Quoru
         ClusterMap map = state.Map!.WithoutTrash;
         PgView[] views = [.. leader.Statistics.Views(map, clock(), leader.Policy.StaleAfter)];
         var states = new PoolStates(map, leader.Statistics, views, leader.Policy.FullRatio);
+        IReadOnlyList<BucketLoss> ofIndexes = quorum().Contents.Buckets.Losses;
+        HashSet<long> indexPools = [.. ofIndexes.Select(loss => loss.Pool)];
         var reply = new DataHealthReply
         {
             Pools =
@@ -95,18 +97,20 @@ internal sealed class HealthQueries(MapState state, MapLeader leader, Func<Quoru
                     Id = pool.Id,
                     Name = pool.Name,
                     Service = states.ServiceOf(pool.Id).Word(),
-                    Damaged = states.Damaged.Contains(pool.Id),
+                    Damaged = states.Damaged.Contains(pool.Id) || indexPools.Contains(pool.Id),
                 }),
             },
         };
         NamedDamage? damage = quorum().Contents.Damage;
         bool isCurrent =
             damage?.Objects == views.Sum(view => view.Report?.LostObjects + view.Report?.UnfoundObjects ?? 0);
-        return (
-            reply,
-            isCurrent ? damage : null,
-            state.Epoch,
-            clock() + TimeSpan.FromMilliseconds(views.Length / 10.0)
-        );
+        damage = isCurrent ? damage : null;
+        if (ofIndexes.Count > 0 && (damage is not null || states.Damaged.Count == 0))
+        {
+            IEnumerable<string> buckets = ofIndexes.Select(loss => loss.Bucket).Where(name => name.Length > 0);
+            damage = new NamedDamage(0, damage?.Volumes ?? [], [.. buckets.Union(damage?.Buckets ?? [])]);
+        }
+
+        return (reply, damage, state.Epoch, clock() + TimeSpan.FromMilliseconds(views.Length / 10.0));
     }
 }

@@ -68,6 +68,7 @@ public static class HealthReport
         SecurityHealth.Judge(findings, map, quorum);
         UpgradeProgress.Judge(findings, UpgradeProgress.Of(map, statistics, quorum));
         quorum.Mirrors?.Judge(findings, map);
+        quorum.Contents.Buckets.Judge(findings);
         quorum.UncountedBuckets.Judge(findings);
         quorum.Jobs.Judge(findings);
         quorum.Deliveries.Judge(findings);

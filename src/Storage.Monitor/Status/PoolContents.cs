@@ -6,6 +6,9 @@ namespace Storage.Monitor.Status;
 /// <param name="Damage">Whose bytes cannot be read; null if no search for their names has been complete.</param>
 public sealed record PoolContents(IReadOnlyDictionary<long, int> Volumes, NamedDamage? Damage = null)
 {
+    /// <summary>The losses and the unfinished work of S3, which PGs do not know.</summary>
+    public BucketHealth Buckets { get; init; } = BucketHealth.None;
+
     /// <summary>Nothing has been read.</summary>
     public static PoolContents None { get; } = new(new Dictionary<long, int>());
 }

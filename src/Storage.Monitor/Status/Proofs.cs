@@ -19,11 +19,23 @@ internal static class Proofs
         };
     }
 
-    public static ProofSummary Sum(IEnumerable<PgView> views, ClusterStatistics statistics)
+    /// <summary>Sums up the whole cluster. A PG's copies agree on what all of them have lost, so such a PG does not
+    /// count as verified here.</summary>
+    public static ProofSummary Sum(IEnumerable<PgView> views, ClusterStatistics statistics, BucketHealth buckets)
     {
         var sum = new ProofSummary();
-        foreach (Proof proof in views.Select(view => Of(view, statistics)))
+        HashSet<string> ofBuckets = [.. buckets.Losses.Select(loss => loss.Pg)];
+        foreach (PgView view in views)
         {
+            Proof proof = Of(view, statistics);
+            if (
+                view.Report is { LostObjects: > 0 } or { LostLog.IsOpen: true }
+                || (ofBuckets.Count > 0 && ofBuckets.Contains(view.Group.ToString()))
+            )
+            {
+                proof.Unknown = "data is lost";
+            }
+
             sum.Add(proof);
         }
 

@@ -207,7 +207,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
                     health.Checks.All(check =>
                         check.Severity != HealthStatus.Err
                         || check.Muted
-                        || check.Is(HealthCodes.MirrorSplit, HealthCodes.DataLost)
+                        || check.Is(HealthCodes.MirrorSplit, HealthCodes.DataLost, HealthCodes.BucketIndexLost)
                     )
                     && Stopwatch.GetElapsedTime(since) > s_settling;
                 return (

@@ -123,7 +123,7 @@ groups:
           summary: "{{ $labels.code }}: the file system of an OSD's database runs out of room"
           description: "'storage osd df' tells where. Without room the OSD is marked down; its PGs lack a copy."
       - alert: StorageDataDamaged
-        expr: max by (cluster) (storage_health_check{code=~"PG_DAMAGED|OBJECT_UNFOUND|DATA_LOST"}) > 0
+        expr: max by (cluster) (storage_health_check{code=~"PG_DAMAGED|OBJECT_UNFOUND|DATA_LOST|BUCKET_INDEX_LOST"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -198,7 +198,8 @@ groups:
         expr: >
           max by (cluster, code)
           (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND",
-          code!="SCHEDULE_MISSED", code!="PROTECTION_LAPSED", code!="DATA_LOST", code!="SHARE_DAMAGED",
+          code!="SCHEDULE_MISSED", code!="PROTECTION_LAPSED", code!="DATA_LOST", code!="BUCKET_INDEX_LOST",
+          code!="SHARE_DAMAGED",
           code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST|OSD_DISK_(FAILING|HUNG|SLOW)|OSD_DATABASE_(LOW|FULL)"}) > 0
         for: 5m
         labels: {severity: warning}

@@ -129,8 +129,33 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
 
     /// <summary>Carries out an operation; gives up with ServiceUnavailable after a minute, because an HTTP client will
     /// not wait longer. A write may have happened then; S3 clients retry, and every write here is safe to
-    /// repeat.</summary>
-    internal async ValueTask<OperationResult> RunAsync(
+    /// repeat. The small records are kept in two places (<see cref="KeptRecord"/>).</summary>
+    internal ValueTask<OperationResult> RunAsync(
+        string objectName,
+        ObjectOperation operation,
+        CancellationToken cancellation,
+        bool evenIfFull = false,
+        ObjectWatch? watch = null
+    )
+    {
+        return BucketObjects.IsRecord(objectName)
+            ? RunOnRecordAsync(this, objectName, operation, evenIfFull, cancellation)
+            : RunPlainAsync(objectName, operation, cancellation, evenIfFull, watch);
+
+        static async ValueTask<OperationResult> RunOnRecordAsync(
+            Pool pool,
+            string record,
+            ObjectOperation operation,
+            bool evenIfFull,
+            CancellationToken cancellation
+        ) =>
+            await pool.HasLevelAsync(FormatLevel.S3SecondPlaces, cancellation)
+                ? await new KeptRecord(pool, record).RunAsync(operation, evenIfFull, cancellation)
+                : await pool.RunPlainAsync(record, operation, cancellation, evenIfFull);
+    }
+
+    /// <summary>The same on exactly one object.</summary>
+    internal async ValueTask<OperationResult> RunPlainAsync(
         string objectName,
         ObjectOperation operation,
         CancellationToken cancellation,
@@ -240,7 +265,7 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
     }
 
     /// <summary>What follows a prefix in the names of the objects that have it; none without the pool, before which a
-    /// new cluster's gateways start.</summary>
+    /// new cluster's gateways start. A record is named if either of its places exists.</summary>
     internal async ValueTask<List<string>> ListNamesAsync(string prefix, CancellationToken cancellation)
     {
         var names = new List<string>();
@@ -249,11 +274,13 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
             return names;
         }
 
+        var records = new HashSet<string>(StringComparer.Ordinal);
         await foreach (ObjectId found in client.EnumerateObjectsAsync(await GetIdAsync(cancellation), cancellation))
         {
-            if (found.Name.StartsWith(prefix, StringComparison.Ordinal))
+            string one = RecordPlace.RecordOf(found.Name);
+            if (one.StartsWith(prefix, StringComparison.Ordinal) && (!BucketObjects.IsRecord(one) || records.Add(one)))
             {
-                names.Add(found.Name[prefix.Length..]);
+                names.Add(one[prefix.Length..]);
             }
         }
 
@@ -314,6 +341,10 @@ internal readonly record struct PoolResult(ResultCode Code, int FailedStep)
             ResultCode.NotSupported => new S3Exception(
                 S3Error.ServiceUnavailable,
                 $"An OSD is older than this gateway and cannot change {what}: update the OSDs first."
+            ),
+            ResultCode.IoError => new S3Exception(
+                S3Error.InternalError,
+                $"The cluster cannot read {what}: IoError. If data is lost, 'storage lost ls' names it."
             ),
             ResultCode.Blocklisted => new S3Exception(
                 S3Error.ServiceUnavailable,

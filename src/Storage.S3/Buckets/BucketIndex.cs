@@ -333,6 +333,7 @@ internal sealed class BucketIndex(Pool pool)
             using OperationResult result = await pool.RunAsync(shard, operation, cancellation);
             if (result.Result == ResultCode.NotFound)
             {
+                await _shards.ExpectSoundAsync(bucket, shard, cancellation);
                 return null;
             }
 
@@ -354,6 +355,7 @@ internal sealed class BucketIndex(Pool pool)
 
             if (!older.More)
             {
+                await _shards.ExpectSoundAsync(bucket, shard, cancellation);
                 return null;
             }
 

@@ -16,6 +16,10 @@ internal sealed record NameState(ulong Version, BucketRecord? Bucket, string Cre
 {
     internal static readonly NameState Missing = new(0, null, "", "");
 
+    /// <summary>The first gateways removed empty shards of living buckets. Their records have no attribute with the id,
+    /// and the first count of such a bucket makes all its shards again.</summary>
+    internal bool MayLackShards { get; init; }
+
     internal bool IsBeingRemoved => Removal.StartsWith(BucketNames.Removing, StringComparison.Ordinal);
 
     /// <summary>Whether a bucket exists or may come to exist. Ids are random: one that has gone does not come
@@ -64,12 +68,16 @@ internal sealed class BucketNames(Pool pool)
         PoolResult.ThrowUnlessOk(result.Result, "bucket " + name);
         Dictionary<string, byte[]> attributes = result.AttributesOf(2);
         ReadOnlySpan<byte> data = result.DataOf(0).Span;
+        BucketRecord? bucket = data.IsEmpty ? null : Json.Read(data, RecordContext.Default.BucketRecord);
         return new NameState(
             result.StatOf(1).Version.Number,
-            data.IsEmpty ? null : Json.Read(data, RecordContext.Default.BucketRecord),
+            bucket,
             Text(attributes, CreatingAttribute),
             Text(attributes, RemovalAttribute)
-        );
+        )
+        {
+            MayLackShards = !attributes.ContainsKey(IdAttribute) && bucket is { Settings.IsCounted: false },
+        };
     }
 
     /// <summary>Reserves a free name, or takes over a reservation that nobody has made a bucket of yet.</summary>
@@ -111,7 +119,12 @@ internal sealed class BucketNames(Pool pool)
 
     /// <summary>Replaces a bucket's record by one with other settings, whose revision is new.</summary>
     /// <returns>False if the name has changed since it was read.</returns>
-    internal async ValueTask<bool> ReplaceAsync(NameState before, BucketRecord bucket, CancellationToken cancellation)
+    internal async ValueTask<bool> ReplaceAsync(
+        NameState before,
+        BucketRecord bucket,
+        CancellationToken cancellation,
+        bool evenIfFull = false
+    )
     {
         await new WorkLists(pool).AddAsync(
             WorkLists.EntriesOf(bucket).Except(WorkLists.EntriesOf(before.Bucket!)),
@@ -121,7 +134,7 @@ internal sealed class BucketNames(Pool pool)
         operation
             .Value.Add(OperationCode.AssertVersion, (long)before.Version)
             .AddData(OperationCode.WriteFull, 0, Encode(bucket));
-        PoolResult result = await pool.ExecuteAsync(ObjectName(bucket.Name), operation.Value, cancellation);
+        PoolResult result = await pool.ExecuteAsync(ObjectName(bucket.Name), operation.Value, cancellation, evenIfFull);
         return Done(result, bucket.Name)
             || (await ReadAsync(bucket.Name, cancellation)).Bucket?.Settings.Revision == bucket.Settings.Revision;
     }
@@ -133,7 +146,9 @@ internal sealed class BucketNames(Pool pool)
         if (before.Bucket is { Next: not null } bucket)
         {
             bucket = bucket with { Next = null, Settings = bucket.Settings.WithCopy(Nonce(), null) };
-            await ReplaceAsync(before, bucket, cancellation);
+
+            // On a full cluster the old shards would otherwise take no deletes, which make the room.
+            await ReplaceAsync(before, bucket, cancellation, evenIfFull: true);
         }
     }
 

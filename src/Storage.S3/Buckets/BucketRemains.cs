@@ -23,12 +23,21 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
     /// <summary>The buckets that <see cref="CheckNameAsync"/> has found.</summary>
     internal IEnumerable<BucketRecord> Living => _living.Values;
 
-    /// <summary>Gives a name back if the creation of its bucket stopped half-way, long ago.</summary>
+    /// <summary>Gives a name back if the creation of its bucket stopped half-way, long ago. Ends a removal that has
+    /// begun.</summary>
     internal async ValueTask CheckNameAsync(string name, CancellationToken cancellation)
     {
         NameState state = await _names.ReadAsync(name, cancellation);
         if (state.Bucket is { } bucket)
         {
+            if (
+                state.IsBeingRemoved
+                && await new BucketStore(pool, options, time).TryEndRemovalAsync(bucket, state.Removal, cancellation)
+            )
+            {
+                return;
+            }
+
             _living[bucket.Id] = bucket;
             if (!bucket.Settings.KeepsCounters && await pool.HasLevelAsync(FormatLevel.BucketCounters, cancellation))
             {
@@ -99,6 +108,29 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
         }
 
         return (await pool.ExecuteAsync(shard, check, cancellation)).IsOk;
+    }
+
+    /// <summary>Whether the notes of a shard cannot be trusted, because it is an older copy: data that they call
+    /// garbage may have become an object since. If the shard is not in use any more, it is removed.</summary>
+    internal async ValueTask<bool> IsOlderAsync(string shard, CancellationToken cancellation)
+    {
+        byte[] state = await _shards.StateOfAsync(shard, cancellation);
+        if (!BucketShards.IsOlder(state))
+        {
+            return false;
+        }
+
+        int generation = IndexLayout.GenerationOf(shard);
+        if (
+            _living.TryGetValue(IndexLayout.BucketIdOf(shard), out BucketRecord? living)
+                ? !living.Layout.Has(generation) && generation < (living.Next?.Generation ?? living.LastGeneration + 1)
+                : await IsGoneAsync(shard, cancellation)
+        )
+        {
+            await RemoveWhileAsync(shard, state, new ObjectOperation(), cancellation);
+        }
+
+        return true;
     }
 
     /// <summary>Removes a shard if it is empty and its bucket is gone, or if it belongs to an index that was replaced
@@ -297,11 +329,18 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
         }
     }
 
-    private async ValueTask RemoveAsync(string shard, byte[] state, CancellationToken cancellation)
+    private ValueTask RemoveAsync(string shard, byte[] state, CancellationToken cancellation) =>
+        RemoveWhileAsync(shard, state, AssertEmpty(new ObjectOperation()), cancellation);
+
+    private async ValueTask RemoveWhileAsync(
+        string shard,
+        byte[] state,
+        ObjectOperation guards,
+        CancellationToken cancellation
+    )
     {
-        ObjectOperation operation = AssertEmpty(
-                new ObjectOperation().AddAttribute(OperationCode.CompareAttribute, BucketShards.StateAttribute, state)
-            )
+        ObjectOperation operation = guards
+            .AddAttribute(OperationCode.CompareAttribute, BucketShards.StateAttribute, state)
             .Add(OperationCode.Remove);
         PoolResult result = await pool.ExecuteAsync(shard, operation, cancellation, evenIfFull: true);
         if (result.Code is not (ResultCode.GuardFailed or ResultCode.NotFound))

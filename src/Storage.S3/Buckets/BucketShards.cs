@@ -1,7 +1,10 @@
 using System.Text;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
+using Storage.S3.Objects;
+using Storage.S3.Protocol;
 using Storage.S3.Settings;
 
 namespace Storage.S3.Buckets;
@@ -21,11 +24,13 @@ internal sealed class StaleBucketException(BucketRecord bucket)
 /// (<see cref="BucketNames"/>) and opens the shard then; so a removal either finds all shards closed and empty when it
 /// ends, or fails. Every operation compares the state with what its request knows of the bucket. So a gateway that
 /// remembers older settings finds out by the operation itself. A shard that is <c>moving</c> waits for the index that
-/// takes its place (<see cref="Resharder"/>).
+/// takes its place (<see cref="Resharder"/>). A shard is there before a record names it, so one that is missing has
+/// been lost. So have the newest writes of an <see cref="BucketObjects.OlderCopy"/>. Either answers errors until an
+/// operator accepts the loss.
 /// </summary>
 internal sealed class BucketShards(Pool pool)
 {
-    internal const string StateAttribute = "state";
+    internal const string StateAttribute = BucketObjects.StateAttribute;
     internal const string BucketAttribute = "bucket";
     internal static readonly byte[] Open = "open"u8.ToArray();
 
@@ -35,6 +40,8 @@ internal sealed class BucketShards(Pool pool)
 
     // On a slow cluster the looks would take minutes, and no client waits that long.
     private static readonly TimeSpan s_longestMove = TimeSpan.FromSeconds(20);
+
+    private static readonly byte[] s_older = Encoding.UTF8.GetBytes(BucketObjects.OlderCopy);
 
     private readonly BucketNames _names = new(pool);
 
@@ -64,18 +71,106 @@ internal sealed class BucketShards(Pool pool)
         });
 
     /// <summary>Looks whether a bucket holds no objects and versions at this moment. Uploads go with it.</summary>
-    internal Task<bool> AreEmptyAsync(BucketRecord bucket, CancellationToken cancellation) =>
-        ForEachAsync(bucket, async shard =>
+    /// <exception cref="S3Exception">A shard is lost.</exception>
+    internal async Task<bool> AreEmptyAsync(NameState name, CancellationToken cancellation)
+    {
+        BucketRecord bucket = name.Bucket!;
+        if (await FindLostAsync(name, cancellation) is [var lost, ..])
         {
-            PoolResult result = await pool.ExecuteAsync(shard, AssertEmpty(new ObjectOperation()), cancellation);
-            if (result.Code == ResultCode.GuardFailed)
-            {
-                return false;
-            }
+            throw Lost(bucket, lost.Name);
+        }
 
+        // A removal gives the record its id, after which a shard that the first gateways removed would count as lost.
+        await (name.MayLackShards ? SpreadAsync(bucket, cancellation) : Task.CompletedTask);
+        return await ForEachAsync(bucket, shard => IsEmptyAsync(shard, cancellation));
+    }
+
+    /// <summary>Looks whether a shard holds no objects and versions at this moment.</summary>
+    internal async Task<bool> IsEmptyAsync(string shard, CancellationToken cancellation)
+    {
+        PoolResult result = await pool.ExecuteAsync(shard, AssertEmpty(new ObjectOperation()), cancellation);
+        if (result.Code != ResultCode.GuardFailed)
+        {
             result.ThrowUnlessOk(shard);
-            return true;
-        });
+        }
+
+        return result.IsOk;
+    }
+
+    /// <summary>Finds the lost ones among a bucket's shards, or among some of them.</summary>
+    internal async Task<List<RecordPlace>> FindLostAsync(
+        NameState name,
+        CancellationToken cancellation,
+        string[]? among = null
+    )
+    {
+        BucketRecord bucket = name.Bucket!;
+        RecordPlace[] places = await Tasks.MapAsync(among ?? bucket.Layout.AllShards, ShardsAtOnce, shard =>
+            RecordPlace.LookAsync(pool, shard, cancellation).AsTask()
+        );
+        List<RecordPlace> lost = [.. places.Where(place => IsLost(name, Encoding.UTF8.GetBytes(place.State ?? "")))];
+        if (lost.Count > 0)
+        {
+            // The collector removes the shards that were replaced meanwhile, and those of a bucket that has gone.
+            BucketRecord? now = (await _names.ReadAsync(bucket.Name, cancellation)).Bucket;
+            lost.RemoveAll(place => now?.Id != bucket.Id || !now.Layout.Has(place.Name));
+        }
+
+        return lost;
+    }
+
+    /// <summary>For a caller that has found nothing in a shard without comparing its state.</summary>
+    /// <exception cref="S3Exception">The shard is lost, so that says nothing.</exception>
+    internal async ValueTask ExpectSoundAsync(BucketRecord bucket, string shard, CancellationToken cancellation)
+    {
+        byte[] state = await StateOfAsync(shard, cancellation);
+        if (
+            IsLost(NameState.Missing, state)
+            && await _names.ReadAsync(bucket.Name, cancellation) is { Bucket: { } now } name
+            && now.Id == bucket.Id
+            && now.Layout.Has(shard)
+            && IsLost(name, state)
+        )
+        {
+            throw Lost(bucket, shard);
+        }
+    }
+
+    /// <summary>Lets a bucket's lost shards serve again, with the entries that they have left.</summary>
+    internal async ValueTask AcceptLossAsync(string bucketName, CancellationToken cancellation)
+    {
+        while (
+            await _names.ReadAsync(bucketName, cancellation) is { Bucket: { } bucket } name
+            && await FindLostAsync(name, cancellation) is [_, ..] lost
+        )
+        {
+            // A copy of the index may have entries that the shard has lost, and a removal counts on closed shards.
+            if (bucket.Next is not null)
+            {
+                await _names.StopReshardingAsync(name, cancellation);
+            }
+            else if (await _names.StopRemovalAsync(name, cancellation))
+            {
+                await new OrphanedData(pool).NoteAsync(bucket.Id, bucket.Name, cancellation);
+                await Tasks.ForEachAsync(lost, ShardsAtOnce, shard =>
+                    TryOpenAsync(shard.Name, bucket, Encoding.UTF8.GetBytes(shard.State ?? ""), cancellation).AsTask()
+                );
+            }
+        }
+    }
+
+    /// <summary>Whether a shard's state says that it may lack entries.</summary>
+    internal static bool IsOlder(ReadOnlySpan<byte> state) => state.SequenceEqual(s_older);
+
+    private static bool IsLost(NameState name, byte[] state) =>
+        state.Length == 0 ? !name.MayLackShards : IsOlder(state);
+
+    private static S3Exception Lost(BucketRecord bucket, string shard) =>
+        new(
+            S3Error.DataLost,
+            $"A part of the index of bucket {bucket.Name} ({shard}) is lost, so it is not known which of its keys "
+                + "exist. An operator has to accept the loss. See: storage lost ls"
+        );
 
     /// <summary>Closes all shards for a removal that was announced.</summary>
     /// <returns>False if one holds objects; it is open still, others may be closed.</returns>
@@ -100,12 +195,22 @@ internal sealed class BucketShards(Pool pool)
 
     /// <summary>The same for some of the shards.</summary>
     internal Task SpreadAsync(BucketRecord bucket, string[] shards, CancellationToken cancellation) =>
-        Tasks.ForEachAsync(shards, ShardsAtOnce, shard => OpenAsync(bucket, shard, cancellation).AsTask());
+        Tasks.ForEachAsync(shards, ShardsAtOnce, async shard =>
+        {
+            try
+            {
+                await OpenAsync(bucket, shard, cancellation);
+            }
+            catch (S3Exception error) when (error.Error == S3Error.DataLost)
+            {
+                // It serves nobody, and gets the revision when its loss is accepted. Settings can be changed meanwhile.
+            }
+        });
 
     /// <summary>Makes one shard take changes with the settings that hold now, unless it has been replaced: see
     /// <see cref="AgreeAsync"/>.</summary>
-    internal ValueTask OpenAsync(BucketRecord bucket, string shard, CancellationToken cancellation) =>
-        AgreeAsync(
+    internal async ValueTask OpenAsync(BucketRecord bucket, string shard, CancellationToken cancellation) =>
+        await AgreeAsync(
             bucket,
             () => bucket.Layout is var layout && layout.Has(shard) ? shard : layout.FirstShard,
             reopen: true,
@@ -124,7 +229,9 @@ internal sealed class BucketShards(Pool pool)
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="StaleBucketException">The bucket is gone; or it is a remembered one with other settings, and
     /// the request has to be judged again.</exception>
-    internal async ValueTask AgreeAsync(
+    /// <exception cref="S3Exception">The shard is lost.</exception>
+    /// <returns>The shard and its state.</returns>
+    internal async ValueTask<(string Shard, byte[] State)> AgreeAsync(
         BucketRecord bucket,
         Func<string> shardOf,
         bool reopen,
@@ -143,7 +250,7 @@ internal sealed class BucketShards(Pool pool)
             if (state.AsSpan().SequenceEqual(bucket.Settings.StateOf(shard)))
             {
                 bucket.Confirm();
-                return;
+                return (shard, state);
             }
 
             NameState name = await ExpectAsync(bucket, cancellation);
@@ -157,9 +264,14 @@ internal sealed class BucketShards(Pool pool)
                 continue;
             }
 
+            if (IsLost(name, state))
+            {
+                throw Lost(bucket, shard);
+            }
+
             if (!reopen && !state.AsSpan().StartsWith(Open))
             {
-                return;
+                return (shard, state);
             }
 
             if (now.Next is { } next && state.AsSpan().SequenceEqual(Moving(next)))
@@ -184,7 +296,7 @@ internal sealed class BucketShards(Pool pool)
                     await ExpectAsync(bucket, cancellation);
                 }
 
-                return;
+                return (shard, now.Settings.StateOf(shard));
             }
         }
     }
@@ -220,13 +332,18 @@ internal sealed class BucketShards(Pool pool)
 
         // The bucket was removed, or somebody tries or tried to, or its settings have changed. If it exists, it is read
         // as always.
-        await AgreeAsync(bucket, shardOf, reopen: false, cancellation);
-        settings = bucket.Settings;
-        shard = shardOf();
-        operation = new ObjectOperation().Add(OperationCode.AssertExists);
-        addSteps(operation, settings);
-        using OperationResult again = await pool.RunAsync(shard, operation, cancellation);
-        return Take(again);
+        while (true)
+        {
+            (shard, byte[] state) = await AgreeAsync(bucket, shardOf, reopen: false, cancellation);
+            settings = bucket.Settings;
+            operation = new ObjectOperation().AddAttribute(OperationCode.CompareAttribute, StateAttribute, state);
+            addSteps(operation, settings);
+            using OperationResult again = await pool.RunAsync(shard, operation, cancellation);
+            if (again.Result != ResultCode.GuardFailed)
+            {
+                return Take(again);
+            }
+        }
 
         T Take(OperationResult result)
         {
@@ -292,6 +409,11 @@ internal sealed class BucketShards(Pool pool)
             if (before.AsSpan().SequenceEqual(closed))
             {
                 return true; // by an earlier sending of the same operation
+            }
+
+            if (IsLost(NameState.Missing, before))
+            {
+                return false; // the next attempt finds out whether it is lost, or the bucket is gone
             }
         }
     }

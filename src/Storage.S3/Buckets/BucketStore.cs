@@ -271,7 +271,7 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
                 throw new S3Exception(S3Error.AccessDenied);
             }
 
-            if (!await _shards.AreEmptyAsync(bucket, cancellation))
+            if (!await _shards.AreEmptyAsync(state, cancellation))
             {
                 throw new S3Exception(
                     S3Error.BucketNotEmpty,
@@ -281,13 +281,12 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
 
             // Only the record names the feeds. A listener may make its feed in between, hence the second removal.
             await RemoveFeedsAsync(bucket, cancellation);
-            if (await TryRemoveAsync(state, bucket, cancellation))
+            string removal = BucketNames.NewRemoval();
+            if (
+                await _names.BeginRemovalAsync(state, removal, cancellation)
+                && await TryEndRemovalAsync(bucket, removal, cancellation)
+            )
             {
-                Forget(known.Name);
-                await RemoveFeedsAsync(bucket, cancellation);
-                await _owned.RemoveAsync(bucket, cancellation);
-                await QuotaLedger.OfBucket(pool, bucket, time).RemoveAsync(cancellation);
-                await new SizeMeter(pool, time).CloseAsync(bucket, cancellation);
                 return;
             }
 
@@ -342,19 +341,25 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
         return await _names.PublishAsync(bucket, creating, cancellation);
     }
 
-    private async ValueTask<bool> TryRemoveAsync(NameState state, BucketRecord bucket, CancellationToken cancellation)
+    /// <summary>Takes the steps of a removal that was announced. The collector takes them too, in case the process of
+    /// the request has died; both may do so at once.</summary>
+    /// <returns>False if the bucket stays, because it has got an object or the removal was replaced.</returns>
+    internal async ValueTask<bool> TryEndRemovalAsync(
+        BucketRecord bucket,
+        string removal,
+        CancellationToken cancellation
+    )
     {
-        string removal = BucketNames.NewRemoval();
-        if (!await _names.BeginRemovalAsync(state, removal, cancellation))
-        {
-            return false;
-        }
-
         if (
             await _shards.CloseAsync(bucket, removal, cancellation)
             && await _names.EndRemovalAsync(bucket, removal, cancellation)
         )
         {
+            Forget(bucket.Name);
+            await RemoveFeedsAsync(bucket, cancellation);
+            await _owned.RemoveAsync(bucket, cancellation);
+            await QuotaLedger.OfBucket(pool, bucket, time).RemoveAsync(cancellation);
+            await new SizeMeter(pool, time).CloseAsync(bucket, cancellation);
             return true;
         }
 

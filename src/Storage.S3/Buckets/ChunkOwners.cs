@@ -2,6 +2,7 @@ using System.Text;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.S3.Backend;
+using Storage.S3.Protocol;
 
 namespace Storage.S3.Buckets;
 
@@ -76,16 +77,25 @@ public sealed class ChunkOwners(IObjectClient client, S3Options options, TimePro
 
         foreach (string name in await _index.ListNamesAfterAsync(BucketNames.Prefix, "", cancellation))
         {
-            if (
-                (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket
-                && isSearched(bucket)
-            )
+            if (await FindAsync(name) is { } bucket && isSearched(bucket))
             {
                 foreach (string shard in bucket.Layout.AllShards)
                 {
                     await SearchAsync(bucket, shard, IndexNames.Objects);
                     await SearchAsync(bucket, shard, IndexNames.AllVersions);
                 }
+            }
+        }
+
+        async Task<BucketRecord?> FindAsync(string name)
+        {
+            try
+            {
+                return (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket;
+            }
+            catch (S3Exception error) when (error.Error == S3Error.DataLost)
+            {
+                return null; // LossAudit names the bucket as a whole
             }
         }
 

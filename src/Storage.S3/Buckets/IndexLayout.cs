@@ -19,7 +19,7 @@ internal sealed record IndexRange(byte[] From, int Generation, int Shards);
 internal readonly struct IndexLayout(string bucketId, IndexRange[] ranges)
 {
     /// <summary>What the names of shards begin with.</summary>
-    internal const string Prefix = "index.";
+    internal const string Prefix = Cluster.BucketObjects.ShardPrefix;
 
     internal IndexRange[] Ranges => ranges;
 

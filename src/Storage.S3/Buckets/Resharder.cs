@@ -29,7 +29,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
     private const int ShardsAtOnce = 64;
 
     // Of the first new shard: when the copy last finished a shard, in Unix milliseconds.
-    private const string ProgressAttribute = "progress";
+    internal const string ProgressAttribute = "progress";
 
     // An attempt that has made no progress for so long is taken for dead.
     private static readonly TimeSpan s_patience = TimeSpan.FromHours(1);
@@ -77,7 +77,9 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             return false;
         }
 
+        // The counters of a lost shard say nothing, and new shards would hide its loss.
         return await _planner.PlanAsync(bucket, changed, cancellation) is { } plan
+            && (await _shards.FindLostAsync(state, cancellation, bucket.Layout.ShardsOf(plan.Old))).Count == 0
             && await _unsent.ReadAsync(bucket, bucket.Layout.ShardsOf(plan.Old), cancellation) is not null // else later
             && await ReshardAsync(state, plan, cancellation);
     }

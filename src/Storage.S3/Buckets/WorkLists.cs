@@ -130,6 +130,15 @@ internal sealed class WorkLists(Pool pool)
         (await pool.ExecuteAsync(ObjectName, mark, cancellation, evenIfFull: true)).ThrowUnlessOk(ObjectName);
     }
 
+    /// <summary>Has the lists made again from a listing of the pool, because they are lost or older.</summary>
+    internal async ValueTask DoubtAsync(CancellationToken cancellation)
+    {
+        ObjectOperation doubt = new ObjectOperation()
+            .Add(OperationCode.Create)
+            .AddAttribute(OperationCode.RemoveAttribute, CompleteAttribute);
+        (await pool.ExecuteAsync(ObjectName, doubt, cancellation, evenIfFull: true)).ThrowUnlessOk(ObjectName);
+    }
+
     /// <summary>The names of the pool's buckets, shards, access keys and imports; some may not exist. Until the lists
     /// are complete, the pool is listed for them.</summary>
     internal async ValueTask<List<string>> ListObjectsAsync(CancellationToken cancellation)

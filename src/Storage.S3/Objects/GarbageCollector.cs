@@ -124,6 +124,8 @@ internal sealed partial class GarbageCollector(
             );
         }
 
+        var orphans = new OrphanedData(index);
+        await TryAsync("the data of lost keys", cancellation, async () => removed += await orphans.CollectAsync(data, cancellation));
         return removed;
 
         List<string> Named(string prefix) =>
@@ -225,6 +227,7 @@ internal sealed partial class GarbageCollector(
                 if (
                     time.Judge().Doubt is null // else the turn is left to a gateway with a right clock
                     && !await remains.IsTidyAsync(shard, cancellation)
+                    && !await remains.IsOlderAsync(shard, cancellation)
                     && (period is not { } length || await turns.TryTakeAsync(shard, length, cancellation))
                 )
                 {
@@ -344,6 +347,12 @@ internal sealed partial class GarbageCollector(
                 if (claimed is null)
                 {
                     continue;
+                }
+
+                // The PG may have gone back to an older copy since the round began.
+                if (BucketShards.IsOlder(await new BucketShards(index).StateOfAsync(shard, cancellation)))
+                {
+                    return removed;
                 }
 
                 removed += await RemoveDataAsync(shard, bucketId, garbage, cancellation);

@@ -110,6 +110,10 @@ public sealed record S3Error(string Code, int Status, string Message)
         "The gateway met an internal error. Try again."
     );
 
+    /// <summary>An index shard or a record is lost, and no operator has accepted that. Clients know no better code, and
+    /// any 4xx would tell them that something does not exist or may not be seen.</summary>
+    public static readonly S3Error DataLost = new("InternalError", 500, "Data is lost. See: storage lost ls");
+
     /// <summary>Unknown key.</summary>
     public static readonly S3Error InvalidAccessKeyId = new(
         "InvalidAccessKeyId",

@@ -108,7 +108,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     public async Task<S3Usage> CountAsync(string name, CancellationToken cancellation) =>
         await new UsageCounter(_index).CountAsync(await ReadAsync(name, cancellation), cancellation);
 
-    /// <summary>Reads what each bucket holds, by name.</summary>
+    /// <summary>Reads what each bucket holds, by name. The entries of a lost shard are not counted.</summary>
     public async Task<List<(OwnedBucket Bucket, S3Usage Holds)>> CountAllAsync(CancellationToken cancellation)
     {
         List<string> names = IndexPool is null ? [] : await new WorkLists(_index).ListBucketsAsync(cancellation);
@@ -118,7 +118,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
 
         async Task<(OwnedBucket, S3Usage)?> CountOneAsync(string name) =>
             (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket
-                ? (Describe(bucket), await new UsageCounter(_index).CountAsync(bucket, cancellation))
+                ? (Describe(bucket), (await new UsageCounter(_index).ReadAsync(bucket, cancellation)).Stored.Of(name))
                 : null;
     }
 

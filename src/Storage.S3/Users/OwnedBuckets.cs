@@ -69,6 +69,10 @@ internal sealed class OwnedBuckets(Pool pool)
         pool.EnumerateOmapAsync(UserStore.UserName(owner), "b:", Page, cancellation)
             .Select(entry => Encoding.UTF8.GetString(entry.Key.AsSpan(2)));
 
+    /// <summary>Whether the list of a bucket's owner has its name.</summary>
+    internal async ValueTask<bool> NamesAsync(BucketRecord bucket, CancellationToken cancellation) =>
+        await pool.GetOmapAsync(UserStore.UserName(bucket.Owner), Key('b', bucket.Name), cancellation) is not null;
+
     /// <summary>Adds a bucket to its owner's list.</summary>
     /// <exception cref="S3Exception">The owner was removed.</exception>
     internal async ValueTask AddAsync(BucketRecord bucket, CancellationToken cancellation)

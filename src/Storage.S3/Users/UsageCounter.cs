@@ -12,8 +12,14 @@ namespace Storage.S3.Users;
 /// <param name="Reads">Shards, uploads and index entries that were read.</param>
 internal readonly record struct UsageReading(QuotaAmount Stored, long Reads)
 {
+    /// <summary>A shard that was missing or an older copy; null if none was.</summary>
+    internal string? Doubted { get; init; }
+
     internal static UsageReading Sum(IReadOnlyCollection<UsageReading> readings) =>
-        new(QuotaAmount.Sum(readings.Select(one => one.Stored)), readings.Sum(one => one.Reads));
+        new(QuotaAmount.Sum(readings.Select(one => one.Stored)), readings.Sum(one => one.Reads))
+        {
+            Doubted = readings.Select(one => one.Doubted).FirstOrDefault(shard => shard is not null),
+        };
 }
 
 /// <summary>Finds out what buckets hold, from the counters of each index shard and of each unfinished upload. The index
@@ -27,10 +33,21 @@ internal sealed class UsageCounter(Pool pool)
 
     private readonly BucketNames _names = new(pool);
 
-    internal async ValueTask<S3Usage> CountAsync(BucketRecord bucket, CancellationToken cancellation) =>
-        (await ReadAsync(bucket, cancellation)).Stored.Of(bucket.Name);
+    /// <summary>Finds out what a bucket holds, for a bill or a report.</summary>
+    /// <exception cref="Protocol.S3Exception">A shard is lost, so the sum would be too small.</exception>
+    internal async ValueTask<S3Usage> CountAsync(BucketRecord bucket, CancellationToken cancellation)
+    {
+        UsageReading reading = await ReadAsync(bucket, cancellation);
+        if (reading.Doubted is { } shard)
+        {
+            await new BucketShards(pool).ExpectSoundAsync(bucket, shard, cancellation);
+        }
 
-    /// <summary>Finds out what a bucket holds; nothing if it is gone. The record may be out of date.</summary>
+        return reading.Stored.Of(bucket.Name);
+    }
+
+    /// <summary>Finds out what a bucket holds; nothing if it is gone. The record may be out of date. Lost entries do
+    /// not count, so that a quota stops no writes to the other shards and buckets.</summary>
     internal Task<UsageReading> ReadAsync(BucketRecord bucket, CancellationToken cancellation) =>
         ReadAsync(bucket, usesCounters: true, null, cancellation);
 
@@ -94,19 +111,22 @@ internal sealed class UsageCounter(Pool pool)
         byte[] prefix = Encoding.UTF8.GetBytes(IndexNames.Uploads);
         ObjectOperation read = ShardCounters
             .AddRead(new ObjectOperation(), ShardCounters.Total)
-            .Add(OperationCode.ListOmap, length: Page, value: prefix);
+            .Add(OperationCode.ListOmap, length: Page, value: prefix)
+            .AddAttribute(OperationCode.GetAttribute, BucketShards.StateAttribute);
+        bool isOlder;
         QuotaAmount stored;
         OmapPage? uploads;
         using (OperationResult result = await pool.RunAsync(shard, read, cancellation))
         {
             if (result.Result == ResultCode.NotFound)
             {
-                return new UsageReading(default, 1);
+                return new UsageReading(default, 1) { Doubted = shard };
             }
 
             PoolResult.ThrowUnlessOk(result.Result, shard);
             stored = trusts ? ShardCounters.Take(result, 0) ?? default : default;
             uploads = result.OmapOf(1);
+            isOlder = BucketShards.IsOlder(result.InlineOf(2));
         }
 
         long reads = 1;
@@ -131,6 +151,6 @@ internal sealed class UsageCounter(Pool pool)
             }
         }
 
-        return new UsageReading(stored, reads);
+        return new UsageReading(stored, reads) { Doubted = isOlder ? shard : null };
     }
 }

@@ -36,9 +36,12 @@ public sealed class UserStore : IUserNames
     /// <param name="options">The index pool's name.</param>
     /// <param name="time">The clock.</param>
     public UserStore(IObjectClient client, S3Options options, TimeProvider time)
+        : this(Pool.OfIndex(client, options, time), client.TimeOn(time)) { }
+
+    internal UserStore(Pool index, TimeProvider time)
     {
-        _pool = Pool.OfIndex(client, options, time);
-        _time = time = client.TimeOn(time);
+        _pool = index;
+        _time = time;
         _owned = new OwnedBuckets(_pool);
         _identities = new IdentityStore(_pool, time);
     }
@@ -93,6 +96,12 @@ public sealed class UserStore : IUserNames
         if (await _pool.HasLevelAsync(FormatLevel.S3Incarnations, cancellation))
         {
             user = user with { Incarnation = await new Incarnations(_pool).FindNextAsync(user.FullId, cancellation) };
+        }
+
+        if (user.Incarnation > 0)
+        {
+            // This read removes a second place that a command of release 1.5 has left of the last user's identities.
+            await _pool.ReadWholeAsync(IdentityStore.Prefix + user.FullId, cancellation);
         }
 
         // The key first: a key of a user that does not exist opens nothing, a user without a key could not be told from
@@ -327,16 +336,19 @@ public sealed class UserStore : IUserNames
         bool old =
             key.CreatedUnixMilliseconds > 0
             && _time.Judge().HasReached(DateTimeOffset.FromUnixTimeMilliseconds(key.CreatedUnixMilliseconds) + delay);
-        bool isKnown = key.Identity is { } identity
-            ? (await _identities.FindByIdAsync(key.User, IdentityKind.User, identity, cancellation))?.Keys.Contains(
-                accessKey
-            ) == true
-            : (await FindAsync(key.User, cancellation))?.Keys.Any(pair => pair.AccessKey == accessKey) == true;
-        if (old && !isKnown)
+        if (old && !await IsHeldAsync(accessKey, key, cancellation))
         {
             await _pool.RemoveAsync(KeyName(accessKey), cancellation);
         }
     }
+
+    /// <summary>Whether the user or IAM user of a key lists it.</summary>
+    internal async ValueTask<bool> IsHeldAsync(string accessKey, KeyRecord key, CancellationToken cancellation) =>
+        key.Identity is { } identity
+            ? (await _identities.FindByIdAsync(key.User, IdentityKind.User, identity, cancellation))?.Keys.Contains(
+                accessKey
+            ) == true
+            : (await FindAsync(key.User, cancellation))?.Keys.Any(pair => pair.AccessKey == accessKey) == true;
 
     /// <summary>Finds a key's secret.</summary>
     /// <param name="accessKey">The access key.</param>

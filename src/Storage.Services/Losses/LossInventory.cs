@@ -17,20 +17,33 @@ internal sealed class LossInventory(ServiceContext context, ClusterMap map)
     /// <returns>The PGs that know their losses now.</returns>
     public async Task<string[]> TakeAsync(IEnumerable<PgInfo> all, CancellationToken cancellation)
     {
-        string[][] closed = await Task.WhenAll(
-            all.GroupBy(pg => TierOf(pg)?.OwnerId)
+        IGrouping<long?, PgInfo>[] pools =
+        [
+            .. all.GroupBy(pg => TierOf(pg)?.OwnerId)
                 .Where(pool =>
                     pool.Key is not null
                     && pool.Any(pg => pg.AwaitsInventorySince != 0)
                     && pool.All(pg => !pg.MayBeOutdated && pg.State.StartsWith("active", StringComparison.Ordinal))
+                ),
+        ];
+
+        // First, because the inventories of all pools of S3 read the indexes.
+        if (Array.Find(pools, pool => pool.Key == BucketLosses.IndexOf(map)?.Id) is { } index)
+        {
+            await new BucketLosses(context).MarkOlderAsync(
+                LeadsTo([.. index.Where(pg => pg.AwaitsInventorySince != 0)]),
+                cancellation
+            );
+        }
+
+        string[][] closed = await Task.WhenAll(
+            pools.Select(pool =>
+                TakeAsync(
+                    map.FindPool(pool.Key!.Value)!,
+                    [.. pool.Where(pg => pg.AwaitsInventorySince != 0)],
+                    cancellation
                 )
-                .Select(pool =>
-                    TakeAsync(
-                        map.FindPool(pool.Key!.Value)!,
-                        [.. pool.Where(pg => pg.AwaitsInventorySince != 0)],
-                        cancellation
-                    )
-                )
+            )
         );
         return [.. closed.SelectMany(groups => groups)];
     }

@@ -28,8 +28,37 @@ public sealed class LossService(ServiceContext context)
     public async Task<LossList> ListAsync(LossRequest request, Caller caller, CancellationToken cancellation)
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
+        LossList stored = await ListStoredAsync(request.Pg, cancellation);
+        BucketAudit audit = await new BucketLosses(context).AuditAsync(
+            pg => request.Pg.Length == 0 || pg == request.Pg,
+            null,
+            cancellation
+        );
+        return new LossList
+        {
+            Losses = { audit.List.Losses.Take(MostLosses), stored.Losses },
+            IncompletePgs =
+            {
+                stored
+                    .IncompletePgs.Union(audit.List.IncompletePgs)
+                    .Union(audit.List.Losses.Skip(MostLosses).Select(loss => loss.Pg))
+                    .Order(StringComparer.Ordinal),
+            },
+        };
+    }
+
+    /// <summary>Checks the index shards and records of S3, and restores the records that have a place left, with the
+    /// process's rights.</summary>
+    public Task<BucketAudit> AuditBucketsAsync(CancellationToken cancellation) =>
+        new BucketLosses(context).AuditAsync(_ => true, null, cancellation);
+
+    /// <summary>Lists the losses that PGs know themselves, with the process's rights.</summary>
+    /// <param name="pg">A PG; empty for all.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task<LossList> ListStoredAsync(string pg, CancellationToken cancellation)
+    {
         var incomplete = new SortedSet<string>(StringComparer.Ordinal);
-        List<StoredLoss> stored = await AskGroupsAsync(request.Pg, incomplete, cancellation);
+        List<StoredLoss> stored = await AskGroupsAsync(pg, incomplete, cancellation);
         Func<StoredLoss, VolumeInfo?> volumeOf = await FindVolumesAsync(stored, incomplete, cancellation);
         ILookup<string, ChunkOwner> owners = await FindKeysAsync(stored, incomplete, cancellation);
         using var volumes = new VolumeLosses(context, s_volumePatience);
@@ -56,11 +85,26 @@ public sealed class LossService(ServiceContext context)
         };
     }
 
-    /// <summary>Ends the losses that are not users' data, and lists the others.</summary>
+    /// <summary>Ends the losses that are not users' data, accepts the one that the request names, and lists the
+    /// others.</summary>
     public async Task<LossList> RepairAsync(LossRequest request, Caller caller, CancellationToken cancellation)
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
+        if (request is { Accept.Length: > 0, Confirmed: false })
+        {
+            throw new ServiceException(
+                ErrorCode.Refused,
+                "the lost keys will answer 404, and a sync that deletes will remove them from other copies: save those "
+                    + "first, and then add --yes-i-really-mean-it."
+            );
+        }
+
         await TakeInventoryAsync(cancellation);
+        await (
+            request.Accept.Length > 0
+                ? new BucketLosses(context).AcceptAsync(request.Accept, cancellation)
+                : Task.CompletedTask
+        );
         await RepairAsync(request.Pg, cancellation);
         return await ListAsync(request, caller, cancellation);
     }

@@ -70,12 +70,18 @@ public sealed class ProofService(ServiceContext context, LossService losses)
         ClusterMap map = await proofs.GetMapAsync(cancellation);
 
         // Copies agree on bytes that were given up, so the comparison alone would call them verified.
-        LossList all = pgs.Any(pg => pg.Lost > 0)
-            ? await losses.ListAsync(new LossRequest(), caller, cancellation)
-            : new LossList();
-        DoubtUnknownLosses(pgs, [.. all.IncompletePgs]);
-        ProofReport report = Describe(pgs, map, proofs);
+        LossList all = pgs.Any(pg => pg.Lost > 0) ? await losses.ListStoredAsync("", cancellation) : new LossList();
         HashSet<string> ids = [.. pgs.Select(pg => pg.Pgid)];
+
+        // They also agree on an index shard that all of them lack.
+        BucketAudit audit = await new BucketLosses(context).AuditAsync(
+            ids.Contains,
+            subject == ProofSubject.Bucket ? name : null,
+            cancellation
+        );
+        DoubtUnknownLosses(pgs, [.. all.IncompletePgs, .. audit.List.IncompletePgs]);
+        ProofReport report = Describe(pgs, map, proofs);
+        report.Losses.Add(audit.List.Losses);
         report.Losses.Add(all.Losses.Where(loss => ids.Contains(loss.Pg) && IsOf(loss, subject, name)));
         report.Verified &= report.Losses.Count == 0;
         return report;

@@ -51,6 +51,11 @@ internal static class LeakCheck
             }
         }
 
+        if (cluster.Map!.Level >= FormatLevel.S3SecondPlaces)
+        {
+            index.AddRange([.. index.Where(BucketObjects.IsRecord).Select(RecordPlace.SecondNameOf)]);
+        }
+
         Assert.Equal(index.Order(StringComparer.Ordinal), cluster.Names(IndexPool));
         foreach (PoolInfo pool in cluster.Map!.Pools.Where(pool => pool.Id != IndexPool))
         {

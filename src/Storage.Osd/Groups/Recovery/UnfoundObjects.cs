@@ -232,6 +232,11 @@ internal sealed class UnfoundObjects
             _rules.KeepBesideNewerClones(head, write, set.Sequence);
         }
 
+        if (isLost && stays && !set.IsTombstone && _marks.IsMarkedIfOlder(head))
+        {
+            _marks.MarkOlder(write.Transaction, head);
+        }
+
         if (stands)
         {
             if (set.Sequence > 0 || set.Record != default)

@@ -20,6 +20,21 @@ internal sealed class LossMarks(IGroupEnvironment host, GroupState state)
             || id.Name.StartsWith(TierWishes.BucketDataPrefix, StringComparison.Ordinal)
         );
 
+    /// <summary>Whether an object is one of S3's whose older version has to say that it is one.</summary>
+    public bool IsMarkedIfOlder(ObjectId id) =>
+        state.Map.Level >= FormatLevel.S3SecondPlaces
+        && BucketObjects.IsMarkedIfOlder(id.Name)
+        && ProtectedPools.IsOfS3(state.Map.FindPool(state.Pool.OwnerId) ?? state.Pool);
+
+    /// <summary>Says so in such an object.</summary>
+    public void MarkOlder(Transaction transaction, ObjectId id) =>
+        transaction.SetAttribute(
+            state.Collection,
+            id,
+            MetadataReads.UserPrefix + BucketObjects.StateAttribute,
+            System.Text.Encoding.UTF8.GetBytes(BucketObjects.OlderCopy)
+        );
+
     /// <summary>Puts an empty object whose bytes are all lost in an object's place.</summary>
     public void Replace(Transaction transaction, ObjectId id)
     {

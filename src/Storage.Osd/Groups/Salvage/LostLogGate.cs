@@ -38,6 +38,11 @@ internal sealed class LostLogGate(
     public Verdict? Judge(ClientOperation operation, MoverReport report)
     {
         ObjectId id = operation.Object;
+        if (Loss.IsOpen && IsOlderOfS3(id))
+        {
+            return (operation.IsWrite || operation.IsMover) && TryMarkOlder(id) ? null : s_error;
+        }
+
         if (!Loss.IsOpen || !_marks.AreKeptFor(id) || IsKnown(operation))
         {
             return null;
@@ -140,6 +145,33 @@ internal sealed class LostLogGate(
         store.SetVersion(write.Transaction, id, state.NextVersion);
         write.Entry = new PgLogEntry(state.NextVersion, prior, id, LogEntryKind.Modify, default, [], []);
         if (writer.TryCommit(write, added, -state.EstimateSize(id), null))
+        {
+            return true;
+        }
+
+        writer.Recycle(write);
+        return false;
+    }
+
+    private bool IsOlderOfS3(ObjectId id) =>
+        _marks.IsMarkedIfOlder(id)
+        && store.VersionOf(id) is var version
+        && version != PgVersion.Zero
+        && version.Epoch < Loss.Before
+        && !snapshots.Peek(id).IsTombstone;
+
+    private bool TryMarkOlder(ObjectId id)
+    {
+        if (!state.CanWrite || !writable.IsOpen(id) || writable.IsGathered(id))
+        {
+            return false;
+        }
+
+        InFlightWrite write = writer.Rent();
+        write.Entry = new PgLogEntry(state.NextVersion, store.VersionOf(id), id, LogEntryKind.Modify, default, [], []);
+        _marks.MarkOlder(write.Transaction, id);
+        store.SetVersion(write.Transaction, id, state.NextVersion);
+        if (writer.TryCommit(write, 0, 0, null))
         {
             return true;
         }
