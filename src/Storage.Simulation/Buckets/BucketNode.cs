@@ -40,6 +40,7 @@ internal sealed class BucketNode(SimulatedCluster cluster, int number, BucketMod
         Workload = new BucketWorkload(
             gateway,
             new IndexAudit(client, Options, loop.TimeProvider),
+            new GroupLoss(client, loop.TimeProvider, Cluster.Coverage),
             model,
             Cluster.Coverage,
             loop,

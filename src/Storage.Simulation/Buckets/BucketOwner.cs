@@ -10,13 +10,13 @@ using Storage.Simulation.Running;
 
 namespace Storage.Simulation.Buckets;
 
-/// <summary>Makes the buckets before the faults. After them it reads everything, and removes it by S3's own means, so
-/// that the search for leaks finds what those have lost sight of.</summary>
+/// <summary>Makes the buckets before the faults. After them it reads everything, also after the loss of a PG, and
+/// removes it by S3's own means, so that the search for leaks finds what those have lost sight of.</summary>
 /// <param name="node">The client as which it is called.</param>
 /// <param name="model">What has to be there.</param>
 internal sealed class BucketOwner(ClientNode node, BucketModel model)
 {
-    private const string User = "owner";
+    public const string User = "owner";
     private const string Bypass = "x-amz-bypass-governance-retention:true";
 
     private readonly IObjectClient _client = node.Client!;
@@ -61,6 +61,12 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
         foreach (string bucket in BucketModel.Buckets)
         {
             await client.ListAsync(bucket);
+        }
+
+        var loss = new GroupLoss(_client, _time, node.Cluster.Coverage);
+        await loss.LoseGroupAsync(NewLink(), model, node.Cluster.NextRandom());
+        foreach (string bucket in BucketModel.Buckets)
+        {
             if (await Audit.ReadGenerationAsync(bucket, default) is { } generation)
             {
                 node.Cluster.Coverage.Count("s3.resharded", generation);
@@ -72,6 +78,8 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
         await RemoveAsync(link, Vault.Bucket);
         await CollectAsync();
         await Users.RemoveAsync(User, default);
+
+        await loss.Audit.RunAsync(default); // removes the empty second places that late steps have made
 
         // The lists of background work stay for as long as the pool does.
         await Audit.RemoveWorkListsAsync(default);

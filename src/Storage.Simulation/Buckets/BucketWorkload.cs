@@ -9,14 +9,15 @@ using Storage.Simulation.Workloads;
 namespace Storage.Simulation.Buckets;
 
 /// <summary>Clients of one S3 gateway, who use the same keys as those of the others, and now and then hang up in the
-/// middle of a request. Beside them the gateway collects garbage, reshards and counts indexes, and carries
-/// out lifecycle rules by which nothing is due.</summary>
+/// middle of a request. Beside them the gateway collects garbage, reshards and counts indexes, and carries out
+/// lifecycle rules by which nothing is due; and records lose their first place.</summary>
 internal sealed class BucketWorkload : Workload
 {
     private static readonly TimeSpan s_thinking = TimeSpan.FromMilliseconds(200);
 
     private readonly S3Gateway _gateway;
     private readonly IndexAudit _audit;
+    private readonly GroupLoss _loss;
     private readonly BucketModel _model;
     private readonly GatewayLink _link;
     private readonly BucketClient _client;
@@ -25,6 +26,7 @@ internal sealed class BucketWorkload : Workload
     public BucketWorkload(
         S3Gateway gateway,
         IndexAudit audit,
+        GroupLoss loss,
         BucketModel model,
         Coverage coverage,
         NodeLoop loop,
@@ -32,7 +34,7 @@ internal sealed class BucketWorkload : Workload
     )
         : base(loop, random)
     {
-        (_gateway, _audit, _model, _coverage) = (gateway, audit, model, coverage);
+        (_gateway, _audit, _loss, _model, _coverage) = (gateway, audit, loss, model, coverage);
         _link = new GatewayLink(gateway, model.Credentials!, loop.TimeProvider, Patience);
         _client = new BucketClient(_link, model, coverage);
     }
@@ -70,9 +72,10 @@ internal sealed class BucketWorkload : Workload
                 < 62 when versions.Length > 0 => _client.RemoveVersionAsync(key, Draws.GetItems(versions, 1)[0]),
                 < 70 when versions.Length > 0 => _client.GetVersionAsync(key, Draws.GetItems(versions, 1)[0]),
                 < 78 when isVersioned => _client.ListVersionsAsync(),
-                < 88 => _client.GetAsync(key),
-                < 90 => _model.Vault.StepAsync(_link, Draws, _coverage),
-                < 92 => _gateway.RunLifecycleOnceAsync(default).AsTask(),
+                < 86 => _client.GetAsync(key),
+                < 88 => _model.Vault.StepAsync(_link, Draws, _coverage),
+                < 90 => _gateway.RunLifecycleOnceAsync(default).AsTask(),
+                < 92 => _loss.LoseRecordAsync(Draws.Next(4) == 0 ? $"user.{BucketOwner.User}" : $"bucket.{key.Bucket}"),
                 < 97 => _client.ListAsync(key.Bucket),
                 < 98 => RecountAsync(key.Bucket),
                 _ => CollectAsync(),
