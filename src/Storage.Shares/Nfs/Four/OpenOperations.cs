@@ -1,4 +1,5 @@
 using Storage.Files;
+using Storage.Invariants;
 
 namespace Storage.Nfs;
 
@@ -56,6 +57,7 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
 
         OpenState open = state.Opens.Open(target.Handle, compound.Client, request.Owner);
         (open.Access, open.Denies) = (open.Access | request.Access, open.Denies | request.Denies);
+        Invariant.Holds(open.File.Allows(open.Access, open.Denies, open));
         (compound.Handle, compound.State) = (target.Handle, open.Advance());
         WriteResults(
             compound,

@@ -1,3 +1,5 @@
+using Storage.Invariants;
+
 namespace Storage.Nfs;
 
 /// <summary>The clients of one server. A name has at most one confirmed client and one that is not confirmed yet.
@@ -51,6 +53,8 @@ internal sealed class ClientTable(Random random)
     /// <summary>Confirms a client. An earlier life of it must have been removed.</summary>
     public void Confirm(Nfs4Client client)
     {
+        Invariant.Holds(Find(client.Name, isConfirmed: false) == client);
+        Invariant.Holds(Find(client.Name, isConfirmed: true) is null);
         _byName.Remove((client.Name, false));
         client.IsConfirmed = true;
         _byName.Add((client.Name, true), client);

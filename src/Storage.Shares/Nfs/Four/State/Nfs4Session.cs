@@ -1,3 +1,5 @@
+using Storage.Invariants;
+
 namespace Storage.Nfs;
 
 /// <summary>What a session's requests and replies may have at most (channel_attrs4).</summary>
@@ -74,6 +76,7 @@ internal sealed class SessionSlot
 
     public void Begin(Nfs4Client client, CallDigest digest)
     {
+        Invariant.Holds(!IsBusy);
         (IsBusy, Digest) = (true, digest);
         Sequence++;
         client.Requests++;
@@ -84,6 +87,8 @@ internal sealed class SessionSlot
     /// again.</param>
     public void End(Nfs4Client client, byte[]? reply)
     {
+        Invariant.Holds(IsBusy);
+        Invariant.Holds(client.Requests > 0);
         (IsBusy, Reply, Sequence) = (false, reply, reply is null ? Sequence - 1 : Sequence);
         (client.Requests, client.Silence, client.WasAnswered) = (client.Requests - 1, TimeSpan.Zero, true);
         (TaskCompletionSource? ended, _ended) = (_ended, null);

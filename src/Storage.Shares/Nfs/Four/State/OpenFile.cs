@@ -1,3 +1,5 @@
+using Storage.Invariants;
+
 namespace Storage.Nfs;
 
 /// <summary>What an open may do, or denies to others. The numbers are those of NFS.</summary>
@@ -97,6 +99,9 @@ internal sealed class OpenFile(FileHandle handle)
     /// </summary>
     public void Lock(LockState holder, LockedRange range)
     {
+        Invariant.Holds(holder.File == this);
+        Invariant.Holds(!holder.Client.IsGone);
+        Invariant.Holds(FindConflict(holder.Client, holder.Owner, range) is null);
         Unlock(holder, range);
         foreach (
             (LockState Holder, LockedRange Range) one in _ranges.FindAll(one =>
@@ -150,13 +155,16 @@ internal sealed class OpenFile(FileHandle handle)
 
     private void Add(LockState holder, LockedRange range)
     {
+        Invariant.Holds(range.First <= range.Last);
         _ranges.Add((holder, range));
         holder.Client.Ranges++;
     }
 
     private void Remove((LockState Holder, LockedRange Range) one)
     {
-        _ranges.Remove(one);
+        bool wasLocked = _ranges.Remove(one);
+        Invariant.Holds(wasLocked);
         one.Holder.Client.Ranges--;
+        Invariant.Holds(one.Holder.Client.Ranges >= 0);
     }
 }

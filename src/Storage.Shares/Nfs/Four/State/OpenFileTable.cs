@@ -1,3 +1,5 @@
+using Storage.Invariants;
+
 namespace Storage.Nfs;
 
 /// <summary>The opens and lock owners of all clients. It holds each open file, so that a removal leaves its data.
@@ -63,6 +65,7 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, State
         Remove(open, file.Opens);
         if (file.Opens.Count == 0)
         {
+            Invariant.Holds(file.LockedRanges == 0); // no lock outlives its open
             _open.Remove(file.Handle);
             files.Release(file.Handle);
         }
@@ -75,7 +78,13 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, State
         waits.Wake();
     }
 
-    public void CloseAll(Nfs4Client client) => client.States.Values.OfType<OpenState>().ToList().ForEach(Close);
+    public void CloseAll(Nfs4Client client)
+    {
+        Invariant.Holds(client.IsGone);
+        client.States.Values.OfType<OpenState>().ToList().ForEach(Close);
+        Invariant.Holds(client.States.Count == 0);
+        Invariant.Holds(client.Ranges == 0);
+    }
 
     // A client gets no new state before it has said that it has reclaimed all.
     private bool HasMemoryFor(Nfs4Client client) =>
@@ -84,6 +93,7 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, State
     private T Add<T>(T state, List<T> to)
         where T : HeldState
     {
+        Invariant.Holds(!state.Client.IsGone); // nobody would ever free it
         state.Id = new StateId(0, server, ++_lastNumber);
         state.Client.States.Add(state.Id.Number, state);
         to.Add(state);
@@ -94,8 +104,9 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, State
     private void Remove<T>(T state, List<T> from)
         where T : HeldState
     {
-        state.Client.States.Remove(state.Id.Number);
-        from.Remove(state);
+        bool wasHeld = state.Client.States.Remove(state.Id.Number) & from.Remove(state);
+        Invariant.Holds(wasHeld);
         Bytes -= BytesOfState + (2 * state.Owner.Length);
+        Invariant.Holds(Bytes >= 0);
     }
 }
