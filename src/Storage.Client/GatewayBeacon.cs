@@ -33,6 +33,9 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     /// <summary>Is asked for <see cref="GatewayReport.FailingChores"/> before each report.</summary>
     public Func<IEnumerable<string>> FailingChores { get; set; } = static () => [];
 
+    /// <summary>Is asked for <see cref="GatewayReport.UnfinishedVolumes"/> before each report.</summary>
+    public Func<IReadOnlyList<string>> UnfinishedVolumes { get; set; } = static () => [];
+
     private bool IsExpected =>
         client.Map is { } map && GatewayRecord.Find(map, _report.Name) is { State: not GatewayState.Stopped };
 
@@ -94,7 +97,13 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
 
         _body.Clear();
         string chores = string.Join("; ", FailingChores());
-        (_report with { DroppedClients = DroppedClients(), FailingChores = chores }).Encode(_body);
+        GatewayReport report = _report with
+        {
+            DroppedClients = DroppedClients(),
+            FailingChores = chores,
+            UnfinishedVolumes = GatewayReport.Summarize(UnfinishedVolumes()),
+        };
+        report.Encode(_body);
         link.SendAsPing(MessageType.GatewayReport, _body.WrittenSpan);
         if (hasBadLinks && level >= FormatLevel.SickDisks)
         {

@@ -160,6 +160,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     private void Announce(PortalPlan? plan, string name, GatewayBeacon beacon)
     {
         beacon.DroppedClients = _dropped.Describe;
+        beacon.UnfinishedVolumes = () => _chores!.UnfinishedVolumes;
         beacon.FailingChores = () => [.. _chores!.Failing, .. _api?.FailingChores ?? []];
         if (plan is null)
         {

@@ -20,9 +20,13 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
 
     private readonly ChoreRunner _chores = new(core.Store.Time, (line, _) => core.Options.Warn(line));
     private readonly CancellationTokenSource _ending = new();
+    private readonly VolumeUpkeep _upkeep = new(core.Store, inform);
 
     /// <inheritdoc cref="ChoreRunner.Failing"/>
     public IReadOnlyList<string> Failing => _chores.Failing;
+
+    /// <inheritdoc cref="VolumeUpkeep.Problems"/>
+    public IReadOnlyList<string> UnfinishedVolumes => _upkeep.Problems;
 
     private TimeProvider Time => core.Store.Time;
 
@@ -36,6 +40,7 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
             // Every gateway does this. A volume that another one is just removing is left to that one.
             _chores.RepeatAsync("the emptying of the trash", s_betweenTidying, PurgeAsync, _ending.Token).Watch();
             _chores.RepeatAsync("the making of object maps", s_betweenTidying, MapAsync, _ending.Token).Watch();
+            _chores.RepeatAsync("the upkeep of volumes", () => _upkeep.Pause, KeepUpAsync, _ending.Token).Watch();
         }
     }
 
@@ -93,6 +98,8 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
                 inform($"volume {volume.Name} has expired in the trash and is gone");
             }
         });
+
+    private Task KeepUpAsync() => TidyAsync(skip => _upkeep.RunAsync(skip, _ending.Token));
 
     private Task MapAsync() =>
         TidyAsync(async skip =>

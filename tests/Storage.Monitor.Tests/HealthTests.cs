@@ -37,6 +37,7 @@ public sealed class HealthTests
             { "GATEWAY_DOWN", "s3.a:80 on a (10.0.0.1:80) is down since" },
             { "PORTAL_UNAVAILABLE", "nbd.a:10809: port 3260 is taken" },
             { "CLIENT_DROPPED", "nbd.a:10809: NBD client at 10.0.0.9 was dropped 3 times" },
+            { "VOLUME_UNFINISHED", "the rollback of p/vm1 to monday cannot be finished yet" },
             { "SHARE_DAMAGED", "nbd.a:10809: team: a page is damaged" },
             { "SHARE_UNSERVED", "nbd.a:10809: team: port 2049 is taken" },
             { "PATHS_CONTENDED", "nbd.a:10809 keeps handing over the lock of p/vm1, p/vm2" },
@@ -503,6 +504,23 @@ public sealed class HealthTests
                     _core.Now
                 );
                 _quorum = _quorum with { DroppedClients = _core.Leader.Gateways.ListDroppedClients() };
+                break;
+            case "VOLUME_UNFINISHED":
+                var body = new Wire.WireWriter();
+                new Messaging.GatewayReport("nbd.a:10809", "a", "10.0.0.1:10809", "")
+                {
+                    UnfinishedVolumes = "the rollback of p/vm1 to monday cannot be finished yet (NoSpace)",
+                }.Encode(body);
+                _core.Leader.Gateways.Handle(
+                    Messaging.GatewayReport.Decode(body.WrittenSpan),
+                    1,
+                    Principal.Anybody,
+                    _core.Now
+                );
+                _quorum = _quorum with
+                {
+                    Jobs = JobHealth.None with { UnfinishedVolumes = _core.Leader.Gateways.ListUnfinishedVolumes() },
+                };
                 break;
             case "GATEWAY_DOWN":
                 _core.Leader.Gateways.Handle(new("s3.a:80", "a", "10.0.0.1:80", ""), 1, Principal.Anybody, _core.Now);

@@ -427,7 +427,7 @@ public sealed class TargetTests
             Assert.Equal(0, _operations);
 
             await Task.WhenAll(Enumerable.Range(0, 500).Select(_ => DiscoverAsync(B)));
-            Assert.InRange(_operations, 1, 2 * 3);
+            Assert.InRange(_operations, 1, (2 * 3) + (2 * 2)); // a missing table is once looked for in its second place
 
             long began = Store.Time.GetTimestamp();
             await Task.WhenAll(Enumerable.Range(1, 160).Select(i => FindAsync($"{name}.{i:x}")));

@@ -225,7 +225,7 @@ public sealed partial class DiffImportTests
             await _store.CreateAsync(s_source, 2L << 30);
             foreach (string snapshot in (string[])["one", "two", "three"])
             {
-                for (long at = 0; at < 2L << 30; at += 28 << 20)
+                for (long at = 0; at < 2L << 30; at += 7 << 20)
                 {
                     await WriteAsync(s_source, at, 10);
                 }

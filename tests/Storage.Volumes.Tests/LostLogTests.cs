@@ -49,6 +49,63 @@ public sealed class LostLogTests
         AssertRemovable();
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void TheLossOfARecordsPgCostsOnlyTheBlocksInItAndBothPlacesAreWholeAfterwards(bool ofHeader)
+    {
+        Begin(1);
+        string record = ofHeader ? _info.HeaderObject : VolumeObjects.Directory;
+        foreach (string place in (string[])[SecondPlace.NameFor(record), record])
+        {
+            bool[] wasLost = [.. Read(s_disk).Select(number => number == Error)];
+            _lost.Clear();
+            Assert.NotEqual(MembersOf(record), MembersOf(SecondPlace.NameFor(record)));
+            Lose(MembersOf(place));
+            TakeInventory();
+            long[] expected = Expect(index => wasLost[index] || IsLost(index))[..Written];
+            Assert.Equal(expected, Read(s_disk)[..Written]);
+            Assert.Equal(expected, Read(s_monday)[..Written]);
+        }
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void AnOlderCopyOfAHeaderNeverStandsInForTheNewerOne(bool isLogLost)
+    {
+        Begin(2);
+        int[] members = MembersOf(_info.HeaderObject);
+        _cluster.Crash(members[0]);
+        Run(async () => await _store.ResizeAsync(s_disk, 2 * Objects * ObjectBytes));
+        if (isLogLost)
+        {
+            Lose(members, returning: members[0]);
+        }
+        else
+        {
+            // The returning OSD learns of the change, and never gets it.
+            PgId group = _cluster.GroupOf(_info.HeaderObject);
+            _cluster.Monitor.ChangeNow(increment => increment.Flags = ClusterFlags.NoRecover);
+            _cluster.Start(members[0]);
+            _cluster.RunFor(10);
+            _cluster.Crash(members[1]);
+            _cluster.RunUntil(() => !_cluster.Monitor.Map.IsUp(new OsdId(members[1])), "it is down");
+            _cluster.Monitor.Edit(new OsdId(members[1]), info =>
+                info with
+                {
+                    LostAt = _cluster.Monitor.Map.Epoch.Next,
+                }
+            );
+            _cluster.RunFor(5);
+            _cluster.Monitor.ChangeNow(increment => increment.Flags = default(ClusterFlags));
+            _cluster.RunFor(10);
+            Assert.True(PrimaryOf(group).TryGiveUpUnfound(group, revert: true, out _));
+        }
+
+        Run(async () => Assert.Equal(2 * Objects * ObjectBytes, (await _store.GetAsync(s_disk)).Size));
+    }
+
     [Fact]
     public void ALostObjectMapHidesNoLoss()
     {
@@ -60,10 +117,10 @@ public sealed class LostLogTests
     }
 
     [Fact]
-    public void AVolumeGetsItsNameBackWhenTheDirectoryIsLost()
+    public void AVolumeGetsItsNameBackWhenBothPlacesOfTheDirectoryAreLost()
     {
         Begin(1);
-        Lose(MembersOf(VolumeObjects.Directory));
+        Lose([.. MembersOf(VolumeObjects.Directory).Union(MembersOf(SecondPlace.NameFor(VolumeObjects.Directory)))]);
         Assert.Throws<VolumeException>(() => Read(s_disk));
         TakeInventory();
         Assert.Equal(Expect(IsLost)[..Written], Read(s_disk)[..Written]);
@@ -73,7 +130,7 @@ public sealed class LostLogTests
     public void AVolumeWithoutItsHeaderIsRemovedWithItsData()
     {
         Begin(1);
-        Lose(MembersOf(_info.HeaderObject));
+        Lose([.. MembersOf(_info.HeaderObject).Union(MembersOf(SecondPlace.NameFor(_info.HeaderObject)))]);
         TakeInventory();
         AssertRemovable();
     }
@@ -82,7 +139,7 @@ public sealed class LostLogTests
     public void AVolumeWithoutItsHeaderIsRemovedWhileOtherPgsAwaitTheirInventory()
     {
         Begin(1);
-        Lose(MembersOf(_info.HeaderObject));
+        Lose([.. MembersOf(_info.HeaderObject).Union(MembersOf(SecondPlace.NameFor(_info.HeaderObject)))]);
         PgId ofHeader = _cluster.GroupOf(_info.HeaderObject);
         Assert.True(PrimaryOf(ofHeader).TryEndInventory(ofHeader));
         Assert.Contains(_lost, group => group != ofHeader);
@@ -178,12 +235,16 @@ public sealed class LostLogTests
         Run(async () => await _store.CreateSnapshotAsync(s_monday));
     }
 
-    // Draws ids until the header can outlive the object map and the directory.
+    // Draws ids until the header can outlive the object map, the directory and its own second place.
     private async Task CreateAsync()
     {
         _info = await _store.CreateAsync(s_disk, Objects * ObjectBytes, VolumeInfo.SmallestObjectOrder);
         int header = MembersOf(_info.HeaderObject)[0];
-        if (header == MembersOf(ObjectMap.NameOf(_info.Id))[0] || header == MembersOf(VolumeObjects.Directory)[0])
+        string[] others = [ObjectMap.NameOf(_info.Id), VolumeObjects.Directory];
+        if (
+            others.Any(name => header == MembersOf(name)[0])
+            || MembersOf(SecondPlace.NameFor(_info.HeaderObject)).Intersect(MembersOf(_info.HeaderObject)).Any()
+        )
         {
             await new VolumeRemoval(_store).RemoveAsync(s_disk, withSnapshots: false, null, default);
             await CreateAsync();

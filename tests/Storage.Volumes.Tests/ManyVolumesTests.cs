@@ -84,8 +84,11 @@ public sealed class ManyVolumesTests
             IReadOnlyList<ListedVolume> listed = await Watched().Listing.ReadAsync("pool", "", default);
             Assert.Equal(await _world.Store.ListAsync("pool"), listed.Select(volume => volume.Name));
             Assert.Equal([Name("v001"), Name("v002")], listed.Where(one => one.Info is null).Select(one => one.Name));
-            Assert.Equal(Name("v001"), Assert.Single(listed, one => one.Damage is not null).Name);
-            Assert.InRange(_asked.Count, 150, 155);
+            Assert.Equal(
+                [Name("v001"), Name("v002")],
+                listed.Where(one => one.Damage is not null).Select(one => one.Name)
+            );
+            Assert.InRange(_asked.Count, 150, 157);
         });
 
     [Theory]

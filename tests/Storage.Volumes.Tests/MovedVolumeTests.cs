@@ -161,9 +161,7 @@ public sealed class MovedVolumeTests
                 before: (name, operation) =>
                     Task.FromResult(
                         listings +=
-                            name == VolumeObjects.Directory && operation.EncodedSteps[0] == (byte)OperationCode.ListOmap
-                                ? 1
-                                : 0
+                            name == VolumeObjects.Directory && HasStep(operation, OperationCode.ListOmap) ? 1 : 0
                     )
             );
             VolumeInfo moved = (await watched.OpenAsync(Name("disk"))).Info;

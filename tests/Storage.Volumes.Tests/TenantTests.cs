@@ -408,7 +408,7 @@ public sealed class TenantTests
             VolumeException refusal = await VolumeWorld.RefusalAsync(async () => await second.RemoveAsync(disk.Name));
             Assert.Equal(VolumeProblem.InUse, refusal.Problem);
             await second.ResizeAsync(disk.Name, 2 * disk.Size);
-            ((ObjectClient)first.Client).Dispose();
+            ((ObjectClient)first.Places.Inner).Dispose();
             await second.RemoveAsync(disk.Name);
         });
 

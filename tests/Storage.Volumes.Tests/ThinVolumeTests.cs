@@ -31,7 +31,7 @@ public sealed class ThinVolumeTests
             long before = _client.Operations;
             await _store.RemoveAsync(s_disk);
             Assert.InRange(_client.Operations - before, 1, 40);
-            Assert.Equal(["volume_directory"], _client.Names(1));
+            Assert.Equal(VolumeWorld.DirectoryObjects, _client.Names(1));
         });
 
     [Fact]
@@ -47,7 +47,7 @@ public sealed class ThinVolumeTests
             // Somebody with an old header writes behind the end; the next removal of objects finds that too.
             await WriteAsync(volume, Huge - 1);
             await _store.RemoveAsync(s_disk);
-            Assert.Equal(["volume_directory"], _client.Names(1));
+            Assert.Equal(VolumeWorld.DirectoryObjects, _client.Names(1));
             Assert.False(small.IsReadOnly);
         });
 
@@ -66,7 +66,7 @@ public sealed class ThinVolumeTests
             _client.Fault = null;
             Assert.InRange(_client.Names(1).Length, 25, 35);
             await _store.RemoveAsync(s_disk);
-            Assert.Equal(["volume_directory"], _client.Names(1));
+            Assert.Equal(VolumeWorld.DirectoryObjects, _client.Names(1));
         });
 
     [Fact]
@@ -119,7 +119,7 @@ public sealed class ThinVolumeTests
             long before = _client.Listings;
             await _store.RemoveAsync(small.Name);
             Assert.InRange(_client.Listings - before, 0, 16);
-            Assert.Equal(4096 + 3, _client.Names(1).Length); // with directory, header and map
+            Assert.Equal(4096 + 5, _client.Names(1).Length); // with the map, and directory and header twice
         });
 
     [Fact]

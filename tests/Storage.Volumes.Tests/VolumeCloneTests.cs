@@ -113,7 +113,9 @@ public sealed class VolumeCloneTests
             await store.Clones.CloneAsync(s_first, second);
             Assert.Equal(
                 [s_clone, second],
-                (await store.Clones.ListClonesAsync(s_golden)).Select(clone => clone.Clone)
+                (await store.Clones.ListClonesAsync(s_golden))
+                    .Select(clone => clone.Clone)
+                    .OrderBy(name => name!.Name, StringComparer.Ordinal)
             );
             await store.RemoveSnapshotAsync(s_first);
             Assert.Empty(await store.ListSnapshotsAsync(s_golden));
@@ -129,7 +131,7 @@ public sealed class VolumeCloneTests
             await store.RemoveAsync(s_clone);
             await CompareAsync(await store.OpenAsync(second), golden);
             await store.RemoveAsync(second);
-            Assert.Equal(["volume_directory"], await NamesAsync());
+            Assert.Equal(VolumeWorld.DirectoryObjects, await NamesAsync());
         });
 
     [Fact]
@@ -153,7 +155,7 @@ public sealed class VolumeCloneTests
             await CompareAsync(await store.OpenAsync(last), content);
             await store.RemoveSnapshotAsync(last with { Snapshot = "v1" });
             await store.RemoveAsync(last);
-            Assert.Equal(["volume_directory"], await NamesAsync());
+            Assert.Equal(VolumeWorld.DirectoryObjects, await NamesAsync());
         });
 
     [Theory]
@@ -189,7 +191,7 @@ public sealed class VolumeCloneTests
             }
 
             await store.RemoveAsync(s_clone);
-            Assert.Equal(["volume_directory"], await NamesAsync());
+            Assert.Equal(VolumeWorld.DirectoryObjects, await NamesAsync());
         });
 
     [Fact]

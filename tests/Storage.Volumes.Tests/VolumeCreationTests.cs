@@ -32,7 +32,7 @@ public sealed class VolumeCreationTests
         {
             List<string> before = await BeginAsync();
             bool hasEnded = false;
-            for (int steps = 0; !hasEnded && (steps < 12 || killed != "copy"); steps++)
+            for (int steps = 0; !hasEnded && (steps < 40 || killed != "copy"); steps++)
             {
                 if (next == "untrash")
                 {
@@ -62,7 +62,7 @@ public sealed class VolumeCreationTests
             bool hasEnded = false;
             for (int steps = 0; !hasEnded; steps++)
             {
-                await _world.EndsWithinAsync(command == "clone" ? 5 : 2, store => MakeAsync(store, command));
+                await _world.KillBeforeAsync(EntersName, store => MakeAsync(store, command));
                 Assert.Empty(await Store.ListAsync("fast"));
                 Assert.Contains(await StoredAsync(), name =>
                     name.StartsWith("2 volume_header", StringComparison.Ordinal)
@@ -178,7 +178,7 @@ public sealed class VolumeCreationTests
         _world.Run(async () =>
         {
             await BeginAsync();
-            Assert.False(await _world.EndsWithinAsync(5, store => MakeAsync(store, "clone")));
+            await _world.KillBeforeAsync(EntersName, store => MakeAsync(store, "clone"));
             await _world.RemoveAsync("golden");
             Assert.Empty(await StoredAsync());
         });
@@ -188,7 +188,10 @@ public sealed class VolumeCreationTests
         _world.Run(async () =>
         {
             await BeginAsync();
-            Assert.False(await _world.EndsWithinAsync(12, store => MakeAsync(store, "copy")));
+            await _world.KillBeforeAsync(
+                (name, operation) => operation.DataLength > 0,
+                store => MakeAsync(store, "copy")
+            );
             var mark = new MirrorMark(1, false);
             VolumeInfo unfinished = await Store.GetAsync(Name("fast/new"));
             VolumeException refusal = await RefusalAsync(() =>
@@ -218,6 +221,9 @@ public sealed class VolumeCreationTests
 
             Assert.True(spared > 1, "another mirror has removed the unfinished copy");
         });
+
+    private static bool EntersName(string name, ObjectOperation operation) =>
+        name == VolumeObjects.Directory && HasStep(operation, OperationCode.RemoveOmap);
 
     private static async Task MakeAsync(VolumeStore store, string command)
     {
@@ -271,7 +277,7 @@ public sealed class VolumeCreationTests
                     continue;
                 }
 
-                if (id.Name != VolumeObjects.Directory)
+                if (!DirectoryObjects.Contains(id.Name))
                 {
                     stored.Add($"{pool} {id.Name}");
                 }

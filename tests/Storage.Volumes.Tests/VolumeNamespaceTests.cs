@@ -150,10 +150,7 @@ public sealed class VolumeNamespaceTests
                 );
                 Assert.Equal(4, made.Count(isMade => isMade));
                 Assert.Equal((4, 4 * Size), await UsageAsync());
-                Assert.Equal(
-                    4,
-                    _client.Names(1).Count(name => name.StartsWith("volume_header.", StringComparison.Ordinal))
-                );
+                Assert.Equal(4, _client.Names(1).Count(name => Cluster.VolumeObjects.TryParseHeader(name, out _)));
             },
             TimeSpan.FromMinutes(1)
         );

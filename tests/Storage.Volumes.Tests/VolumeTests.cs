@@ -3,6 +3,7 @@ using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Reactor.Virtual;
+using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Client;
 using Xunit;
 
@@ -157,7 +158,7 @@ public sealed class VolumeTests
             await volume.ZeroAsync(0, volume.Size, keepAllocated: true);
             await store.RemoveAsync(VolumeName.Parse("z"));
             await store.RemoveAsync(VolumeName.Parse("b"));
-            Assert.Equal(["volume_directory"], _client.Names(1));
+            Assert.Equal(VolumeWorld.DirectoryObjects, _client.Names(1));
             VolumeException gone = await Assert.ThrowsAsync<VolumeException>(async () =>
                 await store.OpenAsync(VolumeName.Parse("z"))
             );

@@ -337,7 +337,8 @@ internal sealed partial class NbdConnection
             session = option == NbdOption.Go ? await _server.Volumes.OpenAsync(name, Initiator, _gone.Token) : null;
             volume = session?.Describe() ?? await _server.Volumes.InspectAsync(name, Initiator, _gone.Token);
         }
-        catch (VolumeException exception) when (exception.Problem != VolumeProblem.InUse)
+        catch (VolumeException exception)
+            when (exception.Problem is not (VolumeProblem.InUse or VolumeProblem.Interrupted))
         {
             Refuse(option, NbdOptionReply.Unknown, exception.Message);
             return;

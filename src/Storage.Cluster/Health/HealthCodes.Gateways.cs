@@ -35,6 +35,19 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode VolumeUnfinished { get; } =
+        s_gateways.Warning(
+            "VOLUME_UNFINISHED",
+            """
+            A change of a volume has stopped half-way, because its command was killed or the cluster was full. The
+            volume may be closed until the change is finished.
+            """,
+            """
+            The details name each volume, and the cause or what to do. Block gateways
+            [finish most changes](../use/volumes.md#changes-that-stop-half-way) by themselves as soon as they can.
+            """
+        );
+
     public static HealthCode ClientDropped { get; } =
         s_gateways.Warning(
             "CLIENT_DROPPED",

@@ -7,7 +7,8 @@ namespace Storage.Messaging;
 /// host, address, build, level u8, stopping (bool), and from a gateway with portals their five texts, and
 /// <see cref="GatewayPortals.LaterTexts"/>. A gateway with <see cref="DroppedClients"/> writes all eight texts, also
 /// without portals, then its own text, and whether it has portals (bool). A gateway with
-/// <see cref="FailingChores"/> writes all of that, and then this text. A reader ignores what follows.</summary>
+/// <see cref="FailingChores"/> writes all of that, and then this text. <see cref="UnfinishedVolumes"/> follows in the
+/// same way. A reader ignores what follows.</summary>
 /// <param name="Name">See <see cref="GatewayRecord.Name"/>.</param>
 /// <param name="Host">The name of its machine.</param>
 /// <param name="Address">HOST:PORT where it listens.</param>
@@ -21,6 +22,7 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
 
     // With the other texts it has to fit into the body that release 1.5 takes.
     private const int LongestFailingChores = 400;
+    private const int LongestUnfinishedVolumes = 1000;
 
     // Fourteen texts, and room for later fields.
     private const int LongestBody = 4096;
@@ -42,6 +44,25 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
     /// monitors keep them only in memory.</summary>
     public string FailingChores { get; init; } = "";
 
+    /// <summary>The changes of volumes that have stopped half-way, from <see cref="Summarize"/>; empty for none. It is
+    /// cut to the room that the other texts leave, and monitors keep it only in memory.</summary>
+    public string UnfinishedVolumes { get; init; } = "";
+
+    /// <summary>Joins sentences by <c> | </c> as far as they fit, and counts the others.</summary>
+    public static string Summarize(IReadOnlyList<string> sentences)
+    {
+        const int RoomForCount = 20;
+        int length = 0;
+        string[] fitting =
+        [
+            .. sentences.TakeWhile(
+                (one, i) => (length += one.Length + 3) <= LongestUnfinishedVolumes - RoomForCount || i == 0
+            ),
+        ];
+        int rest = sentences.Count - fitting.Length;
+        return string.Join(" | ", rest > 0 ? [.. fitting, $"and {rest} more"] : fitting);
+    }
+
     /// <summary>Writes the message.</summary>
     /// <param name="writer">Where to.</param>
     public void Encode(WireWriter writer)
@@ -56,7 +77,7 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
         string[] texts = Portals is var (iscsi, nvme, discovery, problem)
             ? [iscsi, nvme, discovery, problem, Portals.OpenerName, .. Portals.LaterTexts()]
             : [];
-        bool hasProblems = DroppedClients.Length + FailingChores.Length > 0;
+        bool hasProblems = DroppedClients.Length + FailingChores.Length + UnfinishedVolumes.Length > 0;
         for (int i = 0; i < (hasProblems ? PortalTexts : texts.Length); i++)
         {
             writer.WriteString(texts.ElementAtOrDefault(i) ?? "");
@@ -68,9 +89,14 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
             writer.WriteBoolean(Portals is not null);
         }
 
-        if (FailingChores.Length > 0)
+        if (FailingChores.Length + UnfinishedVolumes.Length > 0)
         {
             writer.WriteString(Printable(FailingChores, LongestFailingChores));
+        }
+
+        if (UnfinishedVolumes.Length > 0 && LongestBody - writer.Length - sizeof(int) is > 0 and int room)
+        {
+            writer.WriteString(Printable(UnfinishedVolumes, Math.Min(room, LongestUnfinishedVolumes)));
         }
     }
 
@@ -120,6 +146,8 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
                 DroppedClients = Printable(reader.ReadString(), LongestDroppedClients),
                 Portals = reader.ReadBoolean() ? report.Portals : null,
                 FailingChores = reader.Remaining == 0 ? "" : Printable(reader.ReadString(), LongestFailingChores),
+                UnfinishedVolumes =
+                    reader.Remaining == 0 ? "" : Printable(reader.ReadString(), LongestUnfinishedVolumes),
             };
         }
 

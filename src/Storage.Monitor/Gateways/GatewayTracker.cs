@@ -163,6 +163,21 @@ internal sealed class GatewayTracker(MapLeader leader)
     /// <summary>What they say of their periodic work that keeps failing, a line for each.</summary>
     public string[] ListFailingChores() => ListSaid(report => report.FailingChores);
 
+    /// <summary>The changes of volumes that have stopped half-way. Every gateway sees the same ones.</summary>
+    public string[] ListUnfinishedVolumes() =>
+        [
+            .. _heard
+                .Keys.Select(name => Fresh(name)?.Report)
+                .SelectMany(report =>
+                    report is { IsStopping: false }
+                        ? report.UnfinishedVolumes.Split(" | ", StringSplitOptions.RemoveEmptyEntries)
+                        : []
+                )
+                .DistinctBy(line =>
+                    line.Split([" has stopped", " cannot be", " waits for"], 2, StringSplitOptions.None)[0]
+                ),
+        ];
+
     private string[] ListSaid(Func<GatewayReport, string> text) =>
         [
             .. from name in _heard.Keys

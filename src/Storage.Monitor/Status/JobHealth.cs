@@ -16,6 +16,9 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
     /// <summary>A line for each periodic work that keeps failing, with the name of its daemon.</summary>
     public IReadOnlyList<string> Chores { get; init; } = [];
 
+    /// <summary>A line for each change of a volume that has stopped half-way.</summary>
+    public IReadOnlyList<string> UnfinishedVolumes { get; init; } = [];
+
     internal void Judge(List<HealthFinding> findings)
     {
         HealthReport.Add(
@@ -40,6 +43,14 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
             "jobs have failed at gateways",
             [.. Failed],
             "repeat the request, or end this warning with 'storage job cancel JOB'; it ends by itself after a day"
+        );
+        HealthReport.Add(
+            findings,
+            HealthCodes.VolumeUnfinished,
+            "changes of volumes have stopped half-way",
+            [.. UnfinishedVolumes],
+            "do what 'storage health --detail' says, or remove the cause that it names, such as a lack of space; a "
+                + "block gateway then finishes rollbacks and removals by itself"
         );
         HealthReport.Add(
             findings,

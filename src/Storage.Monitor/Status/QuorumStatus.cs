@@ -67,6 +67,7 @@ internal sealed class QuorumStatus(
                 ? Jobs with
                 {
                     Chores = [.. Jobs.Chores, .. context.Leader.Gateways.ListFailingChores()],
+                    UnfinishedVolumes = context.Leader.Gateways.ListUnfinishedVolumes(),
                 }
                 : Jobs,
             Contents = Contents,

@@ -105,6 +105,11 @@ public sealed class LuksHeader
     public IReadOnlyList<int> Slots =>
         [.. LuksJson.Entries(_json, "keyslots").Select(slot => NumberOf(slot.Key)).Order()];
 
+    /// <summary>The bytes without which no passphrase opens the container: both headers and each slot, ascending.
+    /// </summary>
+    /// <exception cref="LuksException">A slot lies outside the room for slots.</exception>
+    public IReadOnlyList<(long From, long To)> RangesInUse => [(0, 2L * _copyLength), .. Slots.Select(AreaOf).Order()];
+
     // The slots that hold the data's key. An unbound slot (luksAddKey --unbound) holds another key.
     private IEnumerable<int> DataSlots =>
         Slots

@@ -119,9 +119,7 @@ internal sealed class VolumePageReader
             return CodedOutputStream.ComputeStringSize(damage);
         }
 
-        // Without a header only the name is left.
-        VolumeInfo info = listed.Info
-            ?? new VolumeInfo(listed.Name, "", 0, 0, VolumeInfo.DefaultObjectOrder, 0, IsRemoving: true);
+        VolumeInfo info = listed.Info!;
         Contracts.Volume volume = VolumeMessages.Describe(info);
         if (
             _request.FindParents

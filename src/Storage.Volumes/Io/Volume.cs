@@ -65,7 +65,7 @@ public sealed partial class Volume : IVolume
             ArgumentNullException.ThrowIfNull(store); // it opens the parent
         }
 
-        _client = client;
+        _client = SecondPlaceClient.Behind(client); // data has no second place
         _store = store;
         Failures = new VolumeFailures(this, store);
         _stale = new WaitingParts(this, LearnSnapshotsAsync);
@@ -142,6 +142,9 @@ public sealed partial class Volume : IVolume
 
     /// <summary>Null until a gateway's session writes by another protocol than vhost-user.</summary>
     internal OtherWriters? OtherWriters { get; set; }
+
+    /// <summary>The store that has opened it; null if none has.</summary>
+    internal VolumeStore? Store => _store;
 
     /// <summary>What operations say of the volume's snapshots.</summary>
     internal SnapshotContext? Snapshots { get; private set; }

@@ -21,7 +21,7 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
     private int _watchedAnswers;
 
     /// <summary>The job in whose name the steps are taken; null for none.</summary>
-    public JobClient? Job => client as JobClient;
+    public JobClient? Job => SecondPlaceClient.Behind(client) as JobClient;
 
     /// <summary>These steps in the process's own name, for a job that gives a lock up after it was fenced.</summary>
     public VolumeLockSteps Unfenced => Job is { } job ? new(job.Inner, volume) : this;

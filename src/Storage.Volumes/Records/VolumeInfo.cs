@@ -111,6 +111,15 @@ public sealed record VolumeInfo(
     /// <summary>The attribute of <see cref="SilentOpeners"/>; null if it has none.</summary>
     internal byte[]? PackedPassedOver { get; init; }
 
+    /// <summary>The header's <see cref="Cluster.SecondPlace.VouchedAttribute"/>; 0 if it has no second place.</summary>
+    internal ulong Voucher { get; init; }
+
+    /// <summary>The attribute of <see cref="Volumes.SavedKeys"/>; null if it has none.</summary>
+    internal byte[]? SavedKeys { get; init; }
+
+    /// <summary>See <see cref="VolumeRollbacks.NoteAttribute"/>; empty for none.</summary>
+    internal string RollbackNote { get; init; } = "";
+
     /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
     internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;
 

@@ -93,8 +93,8 @@ public sealed class VolumeNames(VolumeStore store)
         _ = await store.Client.TryRunAsync(pool, VolumeInfo.HeaderObjectOf(id), note, cancellation, evenIfFull: true);
     }
 
-    // Null for the entry of a group or a namespace.
-    private static (string Id, VolumeName Name, bool IsFormer)? Decode(VolumeName key, byte[] entry)
+    /// <summary>Reads an entry of the directory; null for that of a group or a namespace.</summary>
+    internal static (string Id, VolumeName Name, bool IsFormer)? Decode(VolumeName key, byte[] entry)
     {
         if (key.Name.StartsWith(VolumeClones.KeptKeys, StringComparison.Ordinal))
         {

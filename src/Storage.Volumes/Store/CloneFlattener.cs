@@ -100,6 +100,14 @@ public sealed class CloneFlattener(VolumeStore store)
         }
     }
 
+    /// <summary>Does the last step of a flattening that has stopped before it.</summary>
+    internal async ValueTask FinishAsync(VolumeInfo clone, CancellationToken cancellation)
+    {
+        var volume = new Volume(store.Client, clone, null, store);
+        await store.RefreshAsync(volume, cancellation);
+        await (volume.Info.FormerParent is null ? default : LeaveFormerParentAsync(volume, cancellation));
+    }
+
     // False if the clone was shrunk or rolled back meanwhile: then the parent shows less of it, or more.
     private async ValueTask<bool> TryFillAsync(Volume clone, Action<double>? progress, CancellationToken cancellation)
     {
@@ -284,11 +292,14 @@ public sealed class CloneFlattener(VolumeStore store)
             result = await FillInheritedAsync(from, to, index, extents, cancellation);
         }
 
-        ObjectCalls.ThrowUnless(
-            result == ResultCode.Ok,
-            result,
-            $"copy the parent of volume {to.Info.Name} at {extents[0].Offset}"
-        );
+        if (result != ResultCode.Ok)
+        {
+            throw new ObjectOperationException(
+                result,
+                $"cannot copy the parent of volume {to.Info.Name} at {extents[0].Offset}: {result}. The volume can be "
+                    + "used, and still needs its parent or its old pool: repeat this command to go on"
+            );
+        }
     }
 
     // The parent has lost bytes, so this reads only what the clone has not written. The guard notices a rollback,

@@ -56,6 +56,9 @@ internal sealed class GroupRollback(VolumeStore store)
     private async ValueTask BeginRollbacksAsync(List<VolumeName> targets, CancellationToken cancellation)
     {
         var begun = new List<VolumeName>();
+        VolumeInfo? last = targets is [.., var end]
+            ? await store.GetAsync(end with { Snapshot = null }, cancellation)
+            : null;
         try
         {
             foreach (VolumeName target in targets)
@@ -76,6 +79,7 @@ internal sealed class GroupRollback(VolumeStore store)
                                     State = new VolumeState.RollingBack(
                                         SnapshotViews.AtSnapshot(info, target.Snapshot!).Snapshot!.Name
                                     ),
+                                    RollbackNote = VolumeRollbacks.NoteOfGroup(last!.Place),
                                 },
                             cancellation,
                             volume.Maintenance
@@ -100,6 +104,7 @@ internal sealed class GroupRollback(VolumeStore store)
                     info with
                     {
                         State = VolumeState.Idle,
+                        RollbackNote = "",
                     },
                     cancellation,
                     unlessCommand: true

@@ -13,7 +13,8 @@ public sealed class LostRangeRepair(VolumeStore store)
         VolumeContent.TryParseIndex(name, volume, out long index) ? index : null;
 
     /// <summary>Marks all data objects whose marks in the object map are lost, and forgets lost bytes that lie outside
-    /// the volume. An OSD that gives up a whole object does not know where it ended.</summary>
+    /// the volume. An OSD that gives up a whole object does not know where it ended. Lost key slots are
+    /// written again from their copy.</summary>
     /// <param name="volume">The volume, which may be in use.</param>
     /// <param name="name">Its object map, or one of its data objects.</param>
     /// <param name="from">The first lost byte of that object.</param>
@@ -22,6 +23,11 @@ public sealed class LostRangeRepair(VolumeStore store)
     public async Task RunAsync(VolumeInfo volume, string name, long from, long to, CancellationToken cancellation)
     {
         bool isData = VolumeContent.TryParseIndex(name, volume, out long index);
+        if (isData && (index * volume.ObjectSize) + from < volume.DataOffset)
+        {
+            await store.SavedKeys.RepairAsync(volume, hasLoss: true, cancellation);
+        }
+
         if (!isData && volume.Map != ObjectMapState.None)
         {
             Volume open = await store.OpenAsync(volume.Name, null, cancellation);

@@ -113,6 +113,7 @@ public sealed class LuksContainers(VolumeStore store)
                     await ExpectContainerAsync(past, header, cancellation);
                 }
 
+                await store.SavedKeys.SaveAsync(volume, cancellation);
                 after = await store.Headers.ReplaceHeaderAsync(
                     volume.Info,
                     volume.Info with
@@ -169,13 +170,22 @@ public sealed class LuksContainers(VolumeStore store)
         const int Copy = LuksHeader.CopyLength;
         if (result == ResultCode.IoError && area.Length > 2 * Copy)
         {
-            // One copy of the header is enough, and checksums tell which. The key slots behind them exist only once.
+            // One copy of the header is enough, and checksums tell which.
             ResultCode first = await volume.ReadAsync(0, area.AsMemory(0, Copy), cancellation),
                 second = await volume.ReadAsync(Copy, area.AsMemory(Copy, Copy), cancellation);
             if (first == ResultCode.Ok || second == ResultCode.Ok)
             {
                 result = await volume.ReadAsync(2 * Copy, area.AsMemory(2 * Copy), cancellation);
             }
+        }
+
+        if (
+            result == ResultCode.IoError
+            && volume is { IsLost: false, Store: { } opener }
+            && await opener.SavedKeys.TryReadAsync(volume.Info, cancellation) is { } saved
+        )
+        {
+            return saved;
         }
 
         return result == ResultCode.Ok

@@ -31,6 +31,10 @@ public static class ObjectCalls
         return result.Result;
     }
 
+    /// <summary>The same failure, followed by sentences on what state it has left.</summary>
+    internal static ObjectOperationException With(this ObjectOperationException failure, string state) =>
+        new(failure.Result, $"{failure.Message}. {state}");
+
     /// <summary>Throws <see cref="ObjectOperationException"/> unless a result is good; the message says which action
     /// failed.</summary>
     public static void ThrowUnless(bool good, ResultCode result, string action)

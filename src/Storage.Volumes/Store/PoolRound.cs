@@ -26,7 +26,7 @@ public sealed class PoolRound : IDisposable
     public PoolRound(VolumeStore store, TimeSpan? patience = null)
     {
         _client = new ImpatientClient(
-            store.Client,
+            store.Places.Inner,
             store.Time,
             patience ?? s_usualPatience,
             patience is null ? store.Silences : new PoolSilences(store.Time)

@@ -22,8 +22,8 @@ public sealed class VolumeDirectory(VolumeStore store)
         VolumeInfo info = await store.Headers.ReadHeaderAsync(pool.Id, name, id, cancellation)
             ?? throw new VolumeException(
                 VolumeProblem.Removing,
-                $"volume {name} has lost its header: its removal was interrupted, or the header's PG was given up; "
-                    + "remove it again"
+                $"volume {name} has lost its header: its PGs were given up ('storage lost ls'), or a removal was "
+                    + $"interrupted before its last step; 'storage volume rm {name} --now' removes what is left"
             );
         return name.Snapshot is null ? info : SnapshotViews.AtSnapshot(info, name.Snapshot);
     }

@@ -259,6 +259,11 @@ public sealed class VolumeGroups(VolumeStore store)
                     throw new VolumeException(VolumeProblem.Exists, $"snapshot {name} exists");
                 }
 
+                if (await EndsSoonAsync(name, known, cancellation))
+                {
+                    continue;
+                }
+
                 await GiveUpAsync(name, known, cancellation); // an attempt that was interrupted
                 group = await GetGroupAsync(name, cancellation);
                 if (group.Find(wanted) is not null)
@@ -328,6 +333,25 @@ public sealed class VolumeGroups(VolumeStore store)
 
     // The command that began the snapshot may be alive. So its record is changed first: it then cannot declare a
     // snapshot whole of which parts are being removed.
+    // Two calls that gave each other's attempts up at once could do so until both have failed.
+    private async ValueTask<bool> EndsSoonAsync(
+        VolumeName name,
+        VolumeGroupSnapshot begun,
+        CancellationToken cancellation
+    )
+    {
+        for (long began = store.Time.GetTimestamp(); store.Time.GetElapsedTime(began) < 2 * store.LockTimes.Poll; )
+        {
+            await Task.Delay(store.LockTimes.Poll / 2, store.Time, cancellation);
+            if ((await GetGroupAsync(name, cancellation)).Find(begun.Name) is not { IsWhole: false })
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
     private async ValueTask GiveUpAsync(VolumeName name, VolumeGroupSnapshot begun, CancellationToken cancellation)
     {
         VolumeGroupSnapshot given = begun with { CreatedUnixMilliseconds = begun.CreatedUnixMilliseconds - 1 };

@@ -69,7 +69,8 @@ public sealed class VolumeGuards(VolumeStore store)
             throw new VolumeException(
                 VolumeProblem.Interrupted,
                 $"volume {info.Name} is being rolled back to {snapshot}: if nobody is at it, that was interrupted, "
-                    + "and the rollback has to be repeated"
+                    + "and a block gateway finishes it as soon as it can ('storage health --detail'), unless the "
+                    + "rollback is repeated first"
             );
         }
     }

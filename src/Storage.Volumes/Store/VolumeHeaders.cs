@@ -36,6 +36,12 @@ public sealed class VolumeHeaders(VolumeStore store)
 
         result.ThrowIfFailed($"read the header of volume {name}");
         Dictionary<string, byte[]> attributes = result.AttributesOf(0);
+        bool isUnsaved = attributes.ContainsKey(RecordChange.UnsavedAttribute);
+        if (isUnsaved && !WriteOutage.MayAffect(store.Client, pool, VolumeInfo.HeaderObjectOf(id)))
+        {
+            await store.Places.SaveForReaderAsync(pool, VolumeInfo.HeaderObjectOf(id), cancellation);
+        }
+
         VolumeInfo info = VolumeInfo.DecodeHeader(
             name,
             id,
@@ -60,6 +66,8 @@ public sealed class VolumeHeaders(VolumeStore store)
             PathOwner = HeaderNumber.Decode(attributes.GetValueOrDefault(AnnouncedPath.Attribute)),
             PackedBusyHosts = attributes.GetValueOrDefault(BusyHosts.Attribute),
             PackedPassedOver = attributes.GetValueOrDefault(SilentOpeners.Attribute),
+            Voucher = HeaderNumber.Decode(attributes.GetValueOrDefault(Cluster.SecondPlace.VouchedAttribute)),
+            SavedKeys = attributes.GetValueOrDefault(SavedKeys.Attribute),
             PackedGuestMarks = attributes.GetValueOrDefault(GuestMarks.Attribute),
             FormerParent = VolumeParent.Decode(name, attributes.GetValueOrDefault(VolumeParent.FormerAttribute)),
             GrowingTo = (long)HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.GrowthAttribute)),
@@ -68,6 +76,7 @@ public sealed class VolumeHeaders(VolumeStore store)
                 : null,
             FormerPlaces = FormerPlaces.Decode(attributes.GetValueOrDefault(FormerPlaces.Attribute)),
             State = VolumeState.Decode(attributes),
+            RollbackNote = Encoding.UTF8.GetString(attributes.GetValueOrDefault(VolumeRollbacks.NoteAttribute) ?? []),
         };
         TenantHeaders.Check(info, attributes, store.Client.Map);
         return info;
@@ -247,6 +256,11 @@ public sealed class VolumeHeaders(VolumeStore store)
         if (before.State != after.State)
         {
             Put(operation, VolumeState.Attribute, after.State.Encode());
+        }
+
+        if (before.RollbackNote != after.RollbackNote && store.Places.IsOn) // older OSDs refuse it to tenants
+        {
+            Put(operation, VolumeRollbacks.NoteAttribute, Encoding.UTF8.GetBytes(after.RollbackNote));
         }
 
         if (before.IsImporting != after.IsImporting || before.Maker != after.Maker)

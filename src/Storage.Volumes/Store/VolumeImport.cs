@@ -386,6 +386,11 @@ public sealed class VolumeImport(VolumeStore store)
         CancellationToken cancellation
     )
     {
+        if (change(await store.Headers.RereadAsync(volume.Info, cancellation)).DataOffset > 0)
+        {
+            await store.SavedKeys.SaveAsync(volume, cancellation);
+        }
+
         VolumeInfo info = await ChangeAsync(volume, now => change(now) with { State = VolumeState.Idle }, cancellation);
         await ImportRecord.RemoveAsync(store, volume, cancellation);
         return info;

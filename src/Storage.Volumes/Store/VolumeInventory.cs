@@ -19,6 +19,12 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
     /// be repeated, and the volumes may be in use.</summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
+        // Records come back from their second places first, because everything below relies on them.
+        foreach (string table in SecondPlaceClient.TablesIn(store.Client.Map!))
+        {
+            await RepairIfAffectedAsync(table, cancellation);
+        }
+
         // Headers come before names and go before them. So a volume has lost its name only if it has a header both
         // before and after the directory is read.
         var ids = new SortedSet<string>(StringComparer.Ordinal);
@@ -32,7 +38,7 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
         {
             ids.UnionWith(
                 stretch
-                    .Objects.Select(one => one.Id.Name)
+                    .Objects.Select(one => SecondPlace.FirstOf(one.Id.Name))
                     .Where(name => VolumeObjects.TryParseHeader(name, out _))
                     .Select(name => name[VolumeObjects.HeaderPrefix.Length..])
             );
@@ -52,9 +58,16 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
         );
         ids.UnionWith(names.Keys);
         var nameless = new List<string>();
+        var hidden = new HashSet<string>(StringComparer.Ordinal); // copies of parents, which never had a name
         foreach (string id in ids)
         {
+            await RepairIfAffectedAsync(VolumeInfo.HeaderObjectOf(id), cancellation);
             VolumeInfo? volume = await MarkVolumeAsync(id, names.ContainsKey(id), cancellation);
+            if (volume?.Parent is { IsOwnCopy: true } copy)
+            {
+                hidden.Add(copy.VolumeId);
+            }
+
             if (
                 volume is { IsRemoving: false, MovedTo: null, IsImporting: false }
                 && !names.ContainsKey(id)
@@ -65,6 +78,7 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
             }
         }
 
+        nameless.RemoveAll(hidden.Contains);
         await RestoreNamesAsync(isAffected(VolumeObjects.Directory) ? nameless : [], cancellation);
     }
 
@@ -129,6 +143,11 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
             ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"find out whether {name} is lost");
             return result;
         });
+
+    private ValueTask RepairIfAffectedAsync(string record, CancellationToken cancellation) =>
+        isAffected(record) || isAffected(SecondPlace.NameFor(record))
+            ? store.Places.RepairAsync(pool.Id, record, cancellation)
+            : default;
 
     private async Task<VolumeInfo?> MarkVolumeAsync(string id, bool hasName, CancellationToken cancellation)
     {

@@ -8,7 +8,7 @@ namespace Storage.Volumes;
 
 /// <summary>A volume of a pool's directory.</summary>
 /// <param name="Name">Its name.</param>
-/// <param name="Info">Its header; null if that is damaged, or if an interrupted removal has left only the name.</param>
+/// <param name="Info">Its header; null if that is damaged or missing.</param>
 /// <param name="Damage">Why the header cannot be read, which includes that a later release wrote it; else null.</param>
 public sealed record ListedVolume(VolumeName Name, VolumeInfo? Info, string? Damage = null);
 
@@ -114,7 +114,7 @@ public sealed class VolumeListing(VolumeStore store)
         }
         catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
         {
-            return e.Problem == VolumeProblem.Removing ? new ListedVolume(name, null) : null;
+            return e.Problem == VolumeProblem.Removing ? new ListedVolume(name, null, e.Message) : null;
         }
         catch (Exception e)
             when (e is MalformedDataException or ObjectOperationException { Result: ResultCode.NotPermitted })

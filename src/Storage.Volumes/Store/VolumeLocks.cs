@@ -88,7 +88,7 @@ public sealed class VolumeLocks(VolumeStore store)
             store.LockTimes,
             store.MirrorOwner != 0
                 ? store.MirrorOwner
-                : (store.Client as JobClient)?.Owner ?? store.Tags.NewOwner(volume.Info),
+                : (store.Places.Inner as JobClient)?.Owner ?? store.Tags.NewOwner(volume.Info),
             store.Waiting,
             evenIfAttached,
             evenIfExported,

@@ -68,7 +68,7 @@ public sealed class VolumeMover(VolumeStore store)
     /// <summary>Takes an interrupted move back if the volume has no new name yet, so that guests can open it.</summary>
     public async ValueTask SettleAsync(VolumeInfo source, CancellationToken cancellation)
     {
-        if (await IsUnnamedAsync(source))
+        if (await IsUnnamedAsync(source, cancellation))
         {
             var volume = new Volume(store.Client, source, null, store);
             await store.Locks.RunLockedAsync(
@@ -76,7 +76,7 @@ public sealed class VolumeMover(VolumeStore store)
                 async () =>
                 {
                     VolumeInfo locked = await store.Headers.RereadAsync(source, cancellation);
-                    if (await IsUnnamedAsync(locked))
+                    if (await IsUnnamedAsync(locked, cancellation))
                     {
                         await SwitchBackAsync(volume, locked, cancellation);
                     }
@@ -84,13 +84,15 @@ public sealed class VolumeMover(VolumeStore store)
                 cancellation
             );
         }
-
-        async ValueTask<bool> IsUnnamedAsync(VolumeInfo left) =>
-            left.MovedTo is { } place
-            && await new VolumeNames(store).FindAsync(place.PoolId, place.Id, cancellation) is null
-            && await store.Moved.ReadAsync(place, cancellation) is { IsRemoving: false, Parent: { } parent }
-            && parent.VolumeId == left.Id;
     }
+
+    /// <summary>Whether a volume's old header leads to a place that has no name yet, so that nobody can open it.
+    /// </summary>
+    internal async ValueTask<bool> IsUnnamedAsync(VolumeInfo left, CancellationToken cancellation) =>
+        left.MovedTo is { } place
+        && await new VolumeNames(store).FindAsync(place.PoolId, place.Id, cancellation) is null
+        && await store.Moved.ReadAsync(place, cancellation) is { IsRemoving: false, Parent: { } parent }
+        && parent.VolumeId == left.Id;
 
     // The name that an earlier call has given to the volume in its new place; null if there is none yet.
     private async ValueTask<VolumeName?> FindTargetAsync(

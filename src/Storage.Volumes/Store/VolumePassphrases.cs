@@ -61,7 +61,10 @@ public sealed class VolumePassphrases(VolumeStore store)
 
             int[] removed = change.RemovesKnown ? known : [];
             LuksChange writes = header.ChangeSlots(change.Added, removed);
+            await store.SavedKeys.RestoreAsync(volume, cancellation); // the slots that stay may exist only in the copy
+            await store.SavedKeys.WithdrawAsync(volume, cancellation);
             await LuksContainers.ChangeContainerAsync(volume, writes, CancellationToken.None);
+            await store.SavedKeys.SaveAsync(volume, CancellationToken.None);
             return (change.Added is null ? null : writes.Header.Slots.Except(header.Slots).Single(), removed);
         }
         finally

@@ -59,7 +59,17 @@ public sealed class VolumeRemoval(VolumeStore store)
                     }
 
                     await MarkAsync(volume, withSnapshots, cancellation);
-                    isKept = await RemoveMarkedAsync(volume, entry, progress, cancellation);
+                    try
+                    {
+                        isKept = await RemoveMarkedAsync(volume, entry, progress, cancellation);
+                    }
+                    catch (ObjectOperationException e) when (e.Result != ResultCode.Blocklisted)
+                    {
+                        throw e.With(
+                            $"Volume {name} is partly removed, and cannot be used any more. A block gateway removes "
+                                + "the rest as soon as it can, and so does this command if you repeat it"
+                        );
+                    }
                 },
                 cancellation
             );
@@ -153,6 +163,7 @@ public sealed class VolumeRemoval(VolumeStore store)
         }
 
         await RemoveOneAsync(ObjectMap.NameOf(id));
+        await RemoveOneAsync(VolumeInfo.HeaderObjectOf(id)); // an older copy may be left in its second place
 
         async Task<ResultCode> RemoveOneAsync(string name)
         {

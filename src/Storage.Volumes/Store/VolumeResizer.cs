@@ -1,4 +1,6 @@
 using Storage.Block;
+using Storage.Client;
+using Storage.Messaging;
 
 namespace Storage.Volumes;
 
@@ -100,7 +102,17 @@ public sealed class VolumeResizer(VolumeStore store)
                     await store.Namespaces.GrowInNamespaceAsync(volume.Info with { Size = size }, cancellation);
                 }
 
-                after = await CutAsync(volume, size, cancellation);
+                try
+                {
+                    after = await CutAsync(volume, size, cancellation);
+                }
+                catch (ObjectOperationException e) when (e.Result != ResultCode.Blocklisted)
+                {
+                    throw e.With(
+                        $"Volume {volume.Info.Name} has its old size and can be used, but its data behind byte {size} "
+                            + "may be gone: repeat this command"
+                    );
+                }
             },
             cancellation
         );

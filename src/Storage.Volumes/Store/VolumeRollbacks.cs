@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 
@@ -8,6 +9,27 @@ namespace Storage.Volumes;
 /// opens the volume, whose data becomes a mixture, or removes the snapshot. The mark goes in the last step.</summary>
 public sealed class VolumeRollbacks(VolumeStore store)
 {
+    /// <summary>The header's attribute, a text. Beside the mark it is <see cref="NoteOfGroup"/>, if the rollback is a
+    /// group's. Without the mark it is <c>finished ID</c> if a gateway has finished the last rollback, which was to the
+    /// snapshot with this id.</summary>
+    internal const string NoteAttribute = "rollback_note";
+
+    /// <summary>Whether a gateway has finished a volume's last rollback, and that was to this snapshot.</summary>
+    public static bool WasResumed(VolumeInfo info, ulong snapshotId) => info.RollbackNote == NoteOfEnd(snapshotId);
+
+    /// <summary>Names the volume of a group that is marked last, and finished last.</summary>
+    internal static string NoteOfGroup(VolumePlace last) =>
+        FormattableString.Invariant($"until {last.PoolId}/{last.Id}");
+
+    /// <summary>Finishes a rollback that has stopped, if the volume is still marked for it.</summary>
+    internal async ValueTask ResumeAsync(VolumeInfo info, CancellationToken cancellation)
+    {
+        if (info.State is VolumeState.RollingBack mark && info.Snapshots.Find(mark.Snapshot) is { } snapshot)
+        {
+            await TryFinishAsync(info, snapshot.Id, null, null, NoteOfEnd(snapshot.Id), cancellation);
+        }
+    }
+
     /// <summary>Does all steps under one lock; see <see cref="VolumeStore.RollBackAsync"/>.</summary>
     /// <param name="name">The volume with the snapshot.</param>
     /// <param name="isOfGroup">A group has marked all of its volumes before. If a mark has changed since, another
@@ -38,8 +60,9 @@ public sealed class VolumeRollbacks(VolumeStore store)
                     );
                 }
 
-                VolumeInfo marked = await MarkAsync(volume, locked, wanted, null, cancellation);
-                after = await FinishAsync(volume, marked, wanted, progress, null, cancellation);
+                string note = isOfGroup ? locked.RollbackNote : "";
+                VolumeInfo marked = await MarkAsync(volume, locked, wanted, null, note, cancellation);
+                after = await FinishAsync(volume, marked, wanted, progress, null, "", cancellation);
             },
             cancellation
         );
@@ -55,7 +78,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
             {
                 string wanted = locked.Snapshots.Visible.FirstOrDefault(one => one.Id == snapshotId)?.Name
                     ?? throw Removed(locked);
-                await MarkAsync(volume, locked, wanted, snapshotId, cancellation);
+                await MarkAsync(volume, locked, wanted, snapshotId, "", cancellation);
             },
             cancellation
         );
@@ -67,11 +90,20 @@ public sealed class VolumeRollbacks(VolumeStore store)
     /// <param name="beforeLastStep">Awaited when all data is rolled back.</param>
     /// <param name="cancellation">Stops.</param>
     /// <returns>The volume; null if the mark is gone or is another snapshot's, and nothing was changed.</returns>
-    public async ValueTask<VolumeInfo?> TryFinishAsync(
+    public ValueTask<VolumeInfo?> TryFinishAsync(
         VolumeInfo info,
         ulong snapshotId,
         Action<double> progress,
         Func<ValueTask> beforeLastStep,
+        CancellationToken cancellation
+    ) => TryFinishAsync(info, snapshotId, progress, beforeLastStep, "", cancellation);
+
+    private async ValueTask<VolumeInfo?> TryFinishAsync(
+        VolumeInfo info,
+        ulong snapshotId,
+        Action<double>? progress,
+        Func<ValueTask>? beforeLastStep,
+        string note,
         CancellationToken cancellation
     )
     {
@@ -89,7 +121,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
                 if (MarkOf(locked) is { } wanted)
                 {
                     await ReserveForRollbackAsync(locked, wanted, cancellation);
-                    after = await FinishAsync(volume, locked, wanted, progress, beforeLastStep, cancellation);
+                    after = await FinishAsync(volume, locked, wanted, progress, beforeLastStep, note, cancellation);
                 }
             },
             cancellation
@@ -125,6 +157,8 @@ public sealed class VolumeRollbacks(VolumeStore store)
         }
     }
 
+    private static string NoteOfEnd(ulong snapshotId) => FormattableString.Invariant($"finished {snapshotId}");
+
     private static VolumeException Removed(VolumeInfo info) =>
         new(VolumeProblem.NotFound, $"the snapshot of volume {info.Name} was removed meanwhile");
 
@@ -155,6 +189,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
         VolumeInfo locked,
         string wanted,
         ulong? snapshotId,
+        string note,
         CancellationToken cancellation
     )
     {
@@ -166,6 +201,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
                     ? info with
                     {
                         State = new VolumeState.RollingBack(wanted),
+                        RollbackNote = note,
                     }
                     : throw Removed(info),
             cancellation,
@@ -179,21 +215,34 @@ public sealed class VolumeRollbacks(VolumeStore store)
         string wanted,
         Action<double>? progress,
         Func<ValueTask>? beforeLastStep,
+        string note,
         CancellationToken cancellation
     )
     {
         VolumeSnapshot snapshot = marked.Snapshots.Find(wanted)!;
-        await GuestMarks.RaiseGenerationAsync(store, marked, volume.Maintenance, cancellation);
-        await store.Barriers.MakeAllLookAsync(volume, cancellation);
-        await store.Objects.ForEachObjectAsync(
-            volume,
-            0,
-            Math.Max(marked.ObjectCount, (marked with { Size = snapshot.Size }).ObjectCount),
-            () => new ObjectOperation().Add(OperationCode.Rollback, (long)snapshot.Id),
-            "roll back",
-            progress,
-            cancellation
-        );
+        try
+        {
+            await GuestMarks.RaiseGenerationAsync(store, marked, volume.Maintenance, cancellation);
+            await store.Barriers.MakeAllLookAsync(volume, cancellation);
+            await store.Objects.ForEachObjectAsync(
+                volume,
+                0,
+                Math.Max(marked.ObjectCount, (marked with { Size = snapshot.Size }).ObjectCount),
+                () => new ObjectOperation().Add(OperationCode.Rollback, (long)snapshot.Id),
+                "roll back",
+                progress,
+                cancellation
+            );
+            await (marked.DataOffset > 0 ? store.SavedKeys.SaveAsync(volume, cancellation) : default);
+        }
+        catch (ObjectOperationException e) when (e.Result != ResultCode.Blocklisted)
+        {
+            throw e.With(
+                $"Volume {marked.Name} is partly rolled back, and stays closed until that is finished. A block gateway "
+                    + "does so as soon as it can, and so does this command if you repeat it"
+            );
+        }
+
         await (beforeLastStep?.Invoke() ?? default);
         return await store.Headers.ChangeHeaderAsync(
             marked.Name,
@@ -204,6 +253,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
                     Parent = SnapshotViews.ParentAt(info, snapshot),
                     ShareGeneration = info.NextShareGeneration,
                     State = VolumeState.Idle,
+                    RollbackNote = note,
                 },
             cancellation,
             volume.Maintenance

@@ -13,7 +13,7 @@ namespace Storage.Block;
 /// <remarks>A class for each duty does the work. The methods here are those that the library promises.</remarks>
 public sealed class VolumeStore
 {
-    private readonly IObjectClient _client;
+    private readonly SecondPlaceClient _client;
     private readonly TimeProvider _time;
     private readonly Random _random;
     private readonly IVolumeAuthority? _authority;
@@ -27,7 +27,7 @@ public sealed class VolumeStore
     public VolumeStore(IObjectClient client, TimeProvider time, Random random, IVolumeAuthority? authority = null)
     {
         _authority = authority;
-        _client = client;
+        _client = new SecondPlaceClient(this, SecondPlaceClient.Behind(client));
         _time = client.TimeOn(time);
         _random = random;
     }
@@ -40,7 +40,7 @@ public sealed class VolumeStore
     [Experimental(NoPromise.Id)]
     public Random Random => _random;
 
-    /// <summary>The client that it was given.</summary>
+    /// <summary>The client that it was given, behind the second places of records.</summary>
     [Experimental(NoPromise.Id)]
     public IObjectClient Client => _client;
 
@@ -82,6 +82,12 @@ public sealed class VolumeStore
 
     /// <summary>Makes OSDs refuse clients that know only an older header.</summary>
     internal SnapshotBarriers Barriers => field ??= new(this);
+
+    /// <summary>The second places of headers and directories.</summary>
+    internal SecondPlaceClient Places => _client;
+
+    /// <summary>The copies of encrypted volumes' key slots.</summary>
+    internal SavedKeys SavedKeys => field ??= new(this);
 
     /// <summary>Makes and lists clones.</summary>
     [Experimental(NoPromise.Id)]
@@ -405,11 +411,12 @@ public sealed class VolumeStore
     /// <param name="waiting">Told whom the attempt waits for.</param>
     [Experimental(NoPromise.Id)]
     public VolumeStore ForJob(ulong owner, string holder, Action<string> waiting) =>
-        new(new JobClient(_client, owner, holder), _time, _random, _authority)
+        new(new JobClient(_client.Inner, owner, holder), _time, _random, _authority)
         {
             LockTimes = LockTimes,
             Waiting = waiting,
             Silences = Silences,
+            Places = { Singles = Places.Singles },
         };
 
     /// <summary>The same store, whose operations pass through another client.</summary>
@@ -421,6 +428,7 @@ public sealed class VolumeStore
             CallGateway = CallGateway,
             MirrorOwner = MirrorOwner,
             Silences = Silences,
+            Places = { Singles = Places.Singles },
         };
 
     /// <summary>A number that nobody else draws.</summary>

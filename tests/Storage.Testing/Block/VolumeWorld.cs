@@ -47,12 +47,31 @@ internal sealed class VolumeWorld
         Store = NewStore();
     }
 
+    /// <summary>What stays of a pool's volumes when the last one is gone.</summary>
+    public static IReadOnlyList<string> DirectoryObjects { get; } =
+    [VolumeObjects.Directory, SecondPlace.NameFor(VolumeObjects.Directory)];
+
     public OsdCluster Cluster { get; }
 
     /// <summary>A command that nothing disturbs.</summary>
     public VolumeStore Store { get; }
 
     public static VolumeName Name(string text) => VolumeName.Parse(text.Contains('/') ? text : "pool/" + text);
+
+    /// <summary>Whether an operation has a step of a kind.</summary>
+    public static bool HasStep(ObjectOperation operation, OperationCode code)
+    {
+        var steps = new Wire.WireReader(operation.EncodedSteps);
+        while (steps.Remaining > 0)
+        {
+            if (OperationStep.Decode(ref steps).Code == code)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 
     public static async Task<VolumeException> RefusalAsync(Func<Task> command) =>
         await Assert.ThrowsAsync<VolumeException>(command);
@@ -101,6 +120,19 @@ internal sealed class VolumeWorld
         {
             return false;
         }
+    }
+
+    /// <summary>Runs a command that is killed before the first operation which a condition selects.</summary>
+    public Task KillBeforeAsync(Func<string, ObjectOperation, bool> isFatal, Func<VolumeStore, Task> command)
+    {
+        bool isDead = false;
+        VolumeStore store = NewStore(
+            before: (name, operation) =>
+                (isDead |= isFatal(name, operation))
+                    ? Task.FromException(new ObjectDisposedException(name))
+                    : Task.CompletedTask
+        );
+        return Assert.ThrowsAsync<ObjectDisposedException>(() => command(store));
     }
 
     /// <summary>Suspends a command before one of its operations, runs something else to its end, and lets the command

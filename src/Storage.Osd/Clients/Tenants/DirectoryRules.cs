@@ -104,7 +104,13 @@ internal static class DirectoryRules
                 || IsNamespace(step.Key, grant)
                 || IsOwnId(step.Key, Trash, grant, rights)
                 || IsOwnId(step.Key, Kept, grant, rights),
-            OperationCode.ListOmap => !isWrite && (IsInside(step.Value, grant) || IsOwnTrash(step.Value, grant)),
+            OperationCode.GetAttribute => step.Key.SequenceEqual("vouched"u8),
+            OperationCode.ListOmap => !isWrite
+                && (
+                    IsInside(step.Value, grant)
+                    || IsOwnTrash(step.Value, grant)
+                    || IsOwnId(step.Value, Kept, grant, rights)
+                ),
             OperationCode.SetOmap => MayChange(step.Key, earlier, grant, rights)
                 && IsValid(step.Key, step.Value, earlier, grant, rights),
             OperationCode.RemoveOmap => MayChange(step.Key, earlier, grant, rights) && !IsNamespace(step.Key, grant),

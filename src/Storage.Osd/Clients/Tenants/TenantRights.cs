@@ -109,6 +109,8 @@ internal sealed class TenantRights
             return false;
         }
 
+        // The second place of a record has the rules of the first.
+        name = SecondPlace.FirstOf(name);
         if (VolumeObjects.TryParseHeader(name, out volume))
         {
             return GrantFor(volume, wanted) is not null && HeaderRules.Allow(operation, volume, this);

@@ -222,6 +222,10 @@ internal sealed class UnfoundObjects
         {
             _marks.MarkWrittenSince(write.Transaction, head, _store.VersionOf(head), _order.Reverts);
         }
+        else if (isLost && stays && _marks.IsVouched(head))
+        {
+            _marks.StopVouching(write.Transaction, head);
+        }
         else if (stands && (!stays || set.IsTombstone))
         {
             write.Transaction.Remove(_state.Collection, head);

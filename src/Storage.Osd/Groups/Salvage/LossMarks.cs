@@ -11,6 +11,7 @@ namespace Storage.Osd;
 internal sealed class LossMarks(IGroupEnvironment host, GroupState state)
 {
     private const string Own = MetadataReads.UserPrefix + OwnBlocks.Attribute;
+    private const string Vouched = MetadataReads.UserPrefix + SecondPlace.VouchedAttribute;
 
     /// <summary>Whether an object is such data. Whoever reads any other is told that it is missing.</summary>
     public bool AreKeptFor(ObjectId id) =>
@@ -34,6 +35,16 @@ internal sealed class LossMarks(IGroupEnvironment host, GroupState state)
             MetadataReads.UserPrefix + BucketObjects.StateAttribute,
             System.Text.Encoding.UTF8.GetBytes(BucketObjects.OlderCopy)
         );
+
+    /// <summary>Whether an object is a record that says it is whole and up to date.</summary>
+    public bool IsVouched(ObjectId id) =>
+        state.Map.Level >= FormatLevel.SecondPlaces
+        && VolumeObjects.Contains(id.Name)
+        && host.Store.TryGetAttribute(state.Collection, id, Vouched, out _);
+
+    /// <summary>An older version of such a record stays. Its next user restores it from its other place.</summary>
+    public void StopVouching(Transaction transaction, ObjectId id) =>
+        transaction.RemoveAttribute(state.Collection, id, Vouched);
 
     /// <summary>Puts an empty object whose bytes are all lost in an object's place.</summary>
     public void Replace(Transaction transaction, ObjectId id)

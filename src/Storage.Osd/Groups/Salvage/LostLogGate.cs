@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.ObjectStore;
 
 namespace Storage.Osd;
 
@@ -40,7 +41,12 @@ internal sealed class LostLogGate(
         ObjectId id = operation.Object;
         if (Loss.IsOpen && IsOlderOfS3(id))
         {
-            return (operation.IsWrite || operation.IsMover) && TryMarkOlder(id) ? null : s_error;
+            return (operation.IsWrite || operation.IsMover) && TryChange(id, _marks.MarkOlder) ? null : s_error;
+        }
+
+        if (Loss.IsOpen && _marks.IsVouched(id) && store.VersionOf(id).Epoch < Loss.Before)
+        {
+            return TryChange(id, _marks.StopVouching) ? null : s_error;
         }
 
         if (!Loss.IsOpen || !_marks.AreKeptFor(id) || IsKnown(operation))
@@ -160,7 +166,7 @@ internal sealed class LostLogGate(
         && version.Epoch < Loss.Before
         && !snapshots.Peek(id).IsTombstone;
 
-    private bool TryMarkOlder(ObjectId id)
+    private bool TryChange(ObjectId id, Action<Transaction, ObjectId> change)
     {
         if (!state.CanWrite || !writable.IsOpen(id) || writable.IsGathered(id))
         {
@@ -169,7 +175,7 @@ internal sealed class LostLogGate(
 
         InFlightWrite write = writer.Rent();
         write.Entry = new PgLogEntry(state.NextVersion, store.VersionOf(id), id, LogEntryKind.Modify, default, [], []);
-        _marks.MarkOlder(write.Transaction, id);
+        change(write.Transaction, id);
         store.SetVersion(write.Transaction, id, state.NextVersion);
         if (writer.TryCommit(write, 0, 0, null))
         {

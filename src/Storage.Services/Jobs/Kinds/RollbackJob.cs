@@ -88,7 +88,14 @@ public sealed class RollbackJob(ServiceContext context) : JobKind<RollBackVolume
             },
             cancellation
         );
-        if (after is null && !state.IsDataDone)
+        if (
+            after is null
+            && !state.IsDataDone
+            && !VolumeRollbacks.WasResumed(
+                await run.FindAsync(state.Volume, Access.All, cancellation),
+                state.SnapshotId
+            )
+        )
         {
             throw new ServiceException(
                 ErrorCode.Conflict,
