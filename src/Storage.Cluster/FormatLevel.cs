@@ -207,6 +207,9 @@ public static class FormatLevel
     /// gateways would leave the second place stale, and pass over the mark.</summary>
     public const byte S3SecondPlaces = NamedLosses;
 
+    /// <summary>Monitors tell each other and a cloned daemon whom they refuse; older daemons would hang up.</summary>
+    public const byte RefusedDaemons = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

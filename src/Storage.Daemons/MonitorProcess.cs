@@ -73,6 +73,7 @@ public sealed class MonitorProcess(
                     _storage,
                     options with
                     {
+                        Instance = self.Instance,
                         Label = context.Label,
                         IsOnInstalledNode = context.Home.Node is not null && DaemonUser.AreUsedIn(context.Home.Folder),
                         Place =

@@ -13,6 +13,8 @@ namespace Storage.Monitor;
 /// of sender may send which message.</summary>
 internal sealed class MessageDispatcher(MonitorContext context, MonitorParts parts) : IPeerListener, ISessionListener
 {
+    public bool Admits(IConnection connection) => !context.IsTooOld(connection);
+
     public void OnPeerOpened(MonitorPeer peer)
     {
         parts.Bulletins.SendTo(peer);
@@ -48,6 +50,9 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
             case MessageType.Raft:
                 OnRaftMessage(new PeerIdentity(EntityKind.Monitor, peer.Info.Id, 0), body);
                 break;
+            case MessageType.CloneRefused:
+                parts.Guard.OnDismissed(body);
+                break;
             case MessageType.MonitorRemoved:
                 parts.Membership.OnRemoved(body);
                 break;
@@ -66,6 +71,7 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
     public void OnSessionOpened(NodeSession session)
     {
         parts.Sessions.Add(session);
+        parts.Guard.OnOpened(session);
         if (session.Peer.Kind == EntityKind.Monitor)
         {
             parts.Peers.Find(session.Peer.Id)?.OnDialledBy(session.Peer);
@@ -93,6 +99,11 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
     {
         // What a node of another history reports is about other OSDs and PGs than those of this map.
         if (context.IsStopped || (session.IsForked && type != MessageType.MapSubscribe))
+        {
+            return;
+        }
+
+        if (parts.Guard.Refuses(session, type))
         {
             return;
         }

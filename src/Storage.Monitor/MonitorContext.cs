@@ -71,6 +71,14 @@ internal sealed class MonitorContext(
     /// without identities know only <see cref="Principal.Anybody"/>.</summary>
     public Principal Itself => Map?.Level >= FormatLevel.Identities ? Principal.Inside : Principal.Anybody;
 
+    /// <summary>Whether the other end is a daemon that does not know the formats which the cluster writes.</summary>
+    public bool IsTooOld(IConnection connection) =>
+        connection.Peer.Level < Map?.Level
+        && (
+            connection.Peer.Kind != EntityKind.Client
+            || (connection.Label is { } label && GatewayRecord.Kinds.Contains(label.Name.Split('.')[0]))
+        );
+
     /// <summary>Whether this monitor's map may be far too old. A new monitor has caught up when it may vote.</summary>
     public bool IsCatchingUp => Map is null || !Raft.Configuration.IsVoter(new NodeId(Id));
 

@@ -58,6 +58,7 @@ public sealed class MonitorDaemon : IDisposable
         _parts = new MonitorParts(_context, storage, random);
         _parts.Disk.Failed += OnDiskFailed;
         _parts.Membership.Removed += Fail;
+        _parts.Guard.Cloned += Fail;
     }
 
     /// <summary>This monitor's number.</summary>
@@ -363,6 +364,7 @@ public sealed class MonitorDaemon : IDisposable
         _parts.History.Judge();
         _parts.BadLinks.Tick(_context.Loop.Now);
         _parts.Watcher.Tick();
+        _parts.Guard.Tick();
         _parts.Reports.DropHeld();
         _parts.Driver.SchedulePump();
     }

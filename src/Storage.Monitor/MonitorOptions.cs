@@ -28,6 +28,10 @@ public sealed record MonitorOptions
     /// than <see cref="FormatLevel.Newest"/> only to stand in for an older build.</summary>
     public byte Level { get; init; } = FormatLevel.Newest;
 
+    /// <summary>The <see cref="Messaging.PeerIdentity.Instance"/> of its transport. Without it, a single monitor cannot
+    /// tell a clone from itself.</summary>
+    public ulong? Instance { get; init; }
+
     /// <summary>What this monitor alone founds the cluster with; null for an empty map.</summary>
     public Founding? Founding { get; init; }
 

@@ -46,13 +46,16 @@ internal sealed class MonitorParts
         TimeKeeper = new TimeKeeper(context, Peers, Clocks);
         Sites = new SiteProbes(context, Peers, links);
         Publisher = new MapPublisher(context, Sessions);
+        var refused = new RefusedDaemons(context, Peers);
+        var boots = new BootGuard(context, Driver, refused);
         Reports = new ReportRouter(
             context,
             Peers,
             Driver,
-            new ReportHandler(context, exposed, History, BadLinks, clusterNetwork, Roster, wrongClocks)
+            new ReportHandler(context, exposed, refused, boots, History, BadLinks, clusterNetwork, Roster, wrongClocks)
         );
         TimeService = new TimeService(context, TimeKeeper, Reports);
+        Guard = new SessionGuard(context, Roster, Peers, Reports);
         Watcher = new SessionWatcher(context, Sessions, Reports, OwnLinks);
         Status = new QuorumStatus(
             context,
@@ -61,6 +64,7 @@ internal sealed class MonitorParts
             Messenger,
             () => ClockHealth.Of(context, Roster, Clocks, wrongClocks),
             exposed,
+            refused,
             Bulletins,
             History,
             BadLinks,
@@ -129,6 +133,8 @@ internal sealed class MonitorParts
     public MonitorFitness Fitness { get; }
 
     public HistoryGuard History { get; }
+
+    public SessionGuard Guard { get; }
 
     public LinkWatch OwnLinks { get; }
 

@@ -138,6 +138,7 @@ public sealed partial class OsdDaemon
             _follower,
             _space,
             _boot,
+            _membership,
             _orders,
             _inbox,
             policy.Requests,

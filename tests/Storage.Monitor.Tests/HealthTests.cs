@@ -192,6 +192,8 @@ public sealed class HealthTests
         string[] elsewhere =
         [
             "CLUSTER_NETWORK_DOWN",
+            "DAEMON_CLONED",
+            "DAEMON_TOO_OLD",
             "MON_DISK_FULL",
             "MON_DISK_SLOW",
             "MON_FORKED",

@@ -39,6 +39,16 @@ public sealed class UpgradeTests
         Assert.False(((ChangeReply)Finish(core).Reply!).Changed);
     }
 
+    [Fact]
+    public void TheFinishNamesTheOsdsThatAreDown()
+    {
+        var core = new CoreHarness(osds: 2, level: FormatLevel.SickDisks);
+        core.ReportLevel(0, FormatLevel.Newest);
+        core.Admin("OsdDown", new OsdIdsRequest { Osds = { 1 }, Confirmed = true });
+
+        Assert.EndsWith("this release: osd.1", ((ChangeReply)Finish(core).Reply!).Message, StringComparison.Ordinal);
+    }
+
     private static (Refusal Refusal, Google.Protobuf.IMessage? Reply) Finish(CoreHarness core) =>
         core.Admin("FinishUpgrade", new FinishUpgradeRequest());
 

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.Tests.Kit.Osd;
 using Xunit;
 
@@ -22,6 +23,36 @@ public sealed class MembershipTests
             WhyItEnds((osd, now) => osd with { Instance = 1, UpFrom = now, Address = new NodeAddress("host9", 0) }),
             StringComparison.Ordinal
         );
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void OnlyAnOsdThatIsNotUpEndsWhenItIsCalledAClone(bool isUp)
+    {
+        var cluster = new OsdCluster(3);
+        cluster.WaitClean();
+        string? reason = null;
+        if (!isUp)
+        {
+            cluster.Network.Block("host1", "mon");
+            cluster.Crash(1);
+            cluster.Start(1);
+        }
+
+        cluster.Daemon(1).Failed += failure => reason = failure.Message;
+        var body = new Wire.WireWriter();
+        body.WriteString("host9:6800");
+        cluster
+            .Network.CreateTransport("leader", new PeerIdentity(EntityKind.Monitor, 2, 1), MapAuthority.Fsid)
+            .Connect(cluster.Daemon(1).Address, new Deaf())
+            .Send(MessageType.CloneRefused, body.WrittenSpan);
+        cluster.Loop.RunFor(TimeSpan.FromSeconds(1));
+
+        Assert.Equal(
+            isUp ? null : "osd.1 runs already, at host9:6800, and this is a copy of its disk: remove the copy",
+            reason
+        );
+    }
 
     [Theory]
     [InlineData("host1", false)]
@@ -50,5 +81,16 @@ public sealed class MembershipTests
         cluster.Monitor.Edit(new OsdId(1), osd => edit(osd, cluster.Monitor.Map.Epoch.Next));
         cluster.RunUntil(() => reason is not null, "osd.1 ends", 10);
         return reason!;
+    }
+
+    private sealed class Deaf : IConnectionHandler
+    {
+        public void OnOpened(IConnection connection) { }
+
+        public void OnMessage(IConnection connection, in Message message) { }
+
+        public void OnDrained(IConnection connection) { }
+
+        public void OnClosed(IConnection connection, CloseReason reason) { }
     }
 }

@@ -499,7 +499,7 @@ public sealed class TargetTests
         world.Run(async () =>
         {
             await world.CreateAsync(Disk, 1);
-            Assert.Contains("finish-upgrade", await FailsAsync(ErrorCode.Invalid, AddAsync(Disk, A, on: world.Store)));
+            Assert.Contains("upgrade finish", await FailsAsync(ErrorCode.Invalid, AddAsync(Disk, A, on: world.Store)));
         });
     }
 

@@ -71,6 +71,29 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode DaemonTooOld { get; } =
+        s_monitors.Warning(
+            "DAEMON_TOO_OLD",
+            "The upgrade is finished, and an OSD, monitor or gateway was started with an older release. It is refused.",
+            """
+            The details name its host and its release. Install the cluster's release there, and run
+            `storage upgrade next`. Its data is unchanged.
+            """
+        );
+
+    public static HealthCode DaemonCloned { get; } =
+        s_monitors.Warning(
+            "DAEMON_CLONED",
+            """
+            An OSD or monitor was started from a copy of its disk while the first one answers, as in a cloned virtual
+            machine. The copy is refused, and ends.
+            """,
+            """
+            Remove the copy. It would be taken for the daemon itself if it started while the first one is stopped. The
+            check ends 45 seconds after the last attempt.
+            """
+        );
+
     public static HealthCode OsdMapForked { get; } =
         s_monitors.Error(
             "OSD_MAP_FORKED",

@@ -53,6 +53,8 @@ internal sealed class MemoryConnection : IConnection
 
     public Principal Principal => _peer!._transport.Principal;
 
+    public DaemonLabel? Label => _peer?._transport.Label;
+
     public NodeAddress RemoteAddress { get; }
 
     public bool IsAlive => _state != State.Ended && !_transport.IsDead;

@@ -352,6 +352,9 @@ public sealed class MemoryTransport : ITransport
     /// <summary>Whom others take it for.</summary>
     public Principal Principal { get; set; } = Principal.Anybody;
 
+    /// <summary>What its connections say of its daemon; null for nothing.</summary>
+    public DaemonLabel? Label { get; set; }
+
     /// <inheritdoc/>
     public Principal? Identity => Principal;
 

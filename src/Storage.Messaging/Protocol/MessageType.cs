@@ -102,6 +102,13 @@ public enum MessageType : ushort
     /// <summary>Within a <see cref="MonitorForward"/>: the name of a gateway that serves plain text, UTF-8.</summary>
     DaemonExposed = 0x188,
 
+    /// <summary>Monitor → leader, between builds of format level 7: a daemon is refused, and why.</summary>
+    DaemonRefused = 0x19A,
+
+    /// <summary>Monitor → OSD or monitor, between such builds: you are a clone of a running daemon, and have to end.
+    /// The body is the address of the first one, as a text.</summary>
+    CloneRefused = 0x19B,
+
     /// <summary>Between monitors of a stretched cluster: whom the sender reaches.</summary>
     MonitorReach = 0x189,
 

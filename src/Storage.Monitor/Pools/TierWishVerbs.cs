@@ -77,7 +77,7 @@ internal sealed class TierWishVerbs(MapLeader leader)
         {
             return change.Refuse(
                 RefusalReason.NotAllowedNow,
-                "older OSDs would not obey this: run 'storage cluster finish-upgrade' first"
+                "older OSDs would not obey this: run 'storage upgrade finish' first"
             );
         }
 

@@ -5,6 +5,9 @@ namespace Storage.Monitor.Quorum;
 /// <summary>Is told what happens on the connection of a <see cref="MonitorPeer"/>.</summary>
 internal interface IPeerListener
 {
+    /// <summary>Whether the monitor that has answered may take part.</summary>
+    bool Admits(IConnection connection);
+
     /// <summary>The connection has opened.</summary>
     void OnPeerOpened(MonitorPeer peer);
 

@@ -56,6 +56,12 @@ internal sealed class MonitorPeer : IConnectionHandler
     /// <summary>The newest formats that the other one reads; 0 while it is not connected.</summary>
     public byte Level => IsOpen ? _connection!.Peer.Level : (byte)0;
 
+    /// <summary>The process that answers; 0 while it is not connected.</summary>
+    public ulong Instance => IsOpen ? _connection!.Peer.Instance : 0;
+
+    /// <summary>When the present connection was dialled, by the loop's time.</summary>
+    public TimeSpan DialledAt { get; private set; }
+
     /// <summary>Begins to dial.</summary>
     /// <param name="prefersMap">The map's address is news, and so is tried first.</param>
     public void Start(bool prefersMap)
@@ -107,9 +113,13 @@ internal sealed class MonitorPeer : IConnectionHandler
 
     public void OnOpened(IConnection connection)
     {
-        if (connection.Peer.Kind != EntityKind.Monitor || connection.Peer.Id != Info.Id)
+        if (
+            connection.Peer.Kind != EntityKind.Monitor
+            || connection.Peer.Id != Info.Id
+            || !_listener.Admits(connection)
+        )
         {
-            connection.Close(); // somebody else has this address now
+            connection.Close(); // somebody else has this address now, or a release that must get no entries
             return;
         }
 
@@ -160,6 +170,7 @@ internal sealed class MonitorPeer : IConnectionHandler
     {
         if (!_stopped)
         {
+            DialledAt = _loop.Now;
             _connection = _transport.Connect(Dialled, this);
         }
     }

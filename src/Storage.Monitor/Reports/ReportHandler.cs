@@ -17,6 +17,8 @@ namespace Storage.Monitor.Reports;
 internal sealed class ReportHandler(
     MonitorContext context,
     ExposedDaemons exposed,
+    RefusedDaemons refused,
+    BootGuard boots,
     HistoryGuard history,
     BadLinks links,
     ClusterNetworkHealth clusterNetwork,
@@ -127,7 +129,7 @@ internal sealed class ReportHandler(
                 if (boot.NewestMap <= context.State.Epoch)
                 {
                     history.OnHeard(sender);
-                    context.Leader.HandleBoot(boot, context.Loop.Now);
+                    boots.OnBoot(boot);
                 }
 
                 break;
@@ -151,7 +153,12 @@ internal sealed class ReportHandler(
                     history.OnHeard(sender);
                 }
 
-                context.Leader.HandleStatistics(statistics, context.Loop.Now);
+                // A clone's figures would stand for those of the OSD that serves.
+                if (context.Map?.FindOsd(sender) is not { IsUp: true } up || up.Instance == message.Origin.Instance)
+                {
+                    context.Leader.HandleStatistics(statistics, context.Loop.Now);
+                }
+
                 break;
             case MessageType.OsdWarning:
                 string warning = new WireReader(body).ReadString();
@@ -159,6 +166,9 @@ internal sealed class ReportHandler(
                     EventLevel.Warn,
                     $"{sender}: {string.Concat(warning.Take(LongestWarning).Where(letter => !char.IsControl(letter)))}"
                 );
+                break;
+            case MessageType.DaemonRefused when message.Origin.Kind == EntityKind.Monitor:
+                refused.Note(RefusedDaemon.Decode(body));
                 break;
             case MessageType.DaemonExposed:
                 exposed.Note(System.Text.Encoding.UTF8.GetString(body), context.Loop.Now);

@@ -49,6 +49,19 @@ internal sealed class ReportRouter(MonitorContext context, PeerTable peers, Raft
         }
     }
 
+    /// <summary>Reports a daemon that this monitor refuses. An older leader would not know the report.</summary>
+    public void SubmitRefused(RefusedDaemon daemon)
+    {
+        if (context.Leader.IsLeading || peers.Leader?.Level >= Cluster.FormatLevel.RefusedDaemons)
+        {
+            var self = new PeerIdentity(EntityKind.Monitor, context.Id, 0);
+            Submit(
+                new MonitorForward(self, context.Itself, MessageType.DaemonRefused, daemon.Encode()),
+                mayForward: true
+            );
+        }
+    }
+
     /// <summary>Drops held reports that are too old or too many.</summary>
     public void DropHeld()
     {

@@ -44,6 +44,15 @@ internal sealed class MapPublisher(MonitorContext context, SessionTable sessions
             return;
         }
 
+        if (session is { IsSubscribed: true, Connection: { IsAlive: true } old } && context.IsTooOld(old))
+        {
+            // No older release knows a refusal. Each logs a map that it cannot read, with the level that it needs.
+            session.IsSubscribed = false;
+            var writer = new WireWriter();
+            new MapUpdate(new[] { context.Map!.Level, context.Map.Level }, []).Encode(writer);
+            old.Send(MessageType.MapUpdate, writer.WrittenSpan);
+        }
+
         while (
             session.IsSubscribed
             && session.Connection is { IsAlive: true } connection

@@ -13,6 +13,9 @@ internal sealed class NodeSession(ISessionListener listener, PeerIdentity peer, 
 
     public Principal Principal => principal;
 
+    /// <summary>When it began, by the loop's time.</summary>
+    public TimeSpan OpenedAt { get; set; }
+
     /// <summary>Snapshots that another monitor sends.</summary>
     public SnapshotParts.Receiver Parts { get; } = new();
 

@@ -41,9 +41,24 @@ internal sealed class SessionTable
     {
         _sessions.Remove(session);
         _forProbes.Remove(session);
-        return session.Peer.Kind == EntityKind.Osd
-            && _newestOfOsd.GetValueOrDefault(session.Peer.Id) == session
-            && _newestOfOsd.Remove(session.Peer.Id);
+        if (session.Peer.Kind != EntityKind.Osd || _newestOfOsd.GetValueOrDefault(session.Peer.Id) != session)
+        {
+            return false;
+        }
+
+        // A clone that was refused has only hidden the session of the OSD itself.
+        _newestOfOsd.Remove(session.Peer.Id);
+        if (
+            _sessions
+                .Where(other => other.Peer.Kind == EntityKind.Osd && other.Peer.Id == session.Peer.Id)
+                .MaxBy(other => other.OpenedAt) is
+            { } older
+        )
+        {
+            _newestOfOsd[session.Peer.Id] = older;
+        }
+
+        return true;
     }
 
     public void CloseAll()

@@ -13,6 +13,7 @@ internal sealed class QuorumStatus(
     RaftMessenger messenger,
     Func<Clocks.ClockHealth> clocks,
     ExposedDaemons exposed,
+    Reports.RefusedDaemons refused,
     BulletinExchange bulletins,
     HistoryGuard history,
     Sickness.BadLinks links,
@@ -46,6 +47,7 @@ internal sealed class QuorumStatus(
         var findings = new List<HealthFinding>();
         MonitorHealth.Judge(findings, roster, bulletins);
         history.AddFindings(findings);
+        refused.AddFindings(findings);
         links.AddFindings(findings, quorumLinks.Describe());
         clusterNetwork.AddFindings(findings, context.Loop.Now);
         return new QuorumView(

@@ -79,6 +79,20 @@ internal sealed partial class Membership(OsdState state, Action<Exception> fail)
         }
     }
 
+    /// <summary>A monitor has found that the OSD which the map shows up still answers.</summary>
+    /// <param name="first">Its address.</param>
+    public void EndAsClone(string first)
+    {
+        if (!state.IsInMap)
+        {
+            fail(
+                new OsdExcludedException(
+                    $"{state.Id} runs already, at {first}, and this is a copy of its disk: remove the copy"
+                )
+            );
+        }
+    }
+
     // Both processes on copies of one disk would take the other's writes for lost. A boot message of a process before
     // this one is never taken after this one was up: whoever came up later lives.
     private bool EndIfDoubled()

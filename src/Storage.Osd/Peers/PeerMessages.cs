@@ -12,6 +12,7 @@ internal sealed class PeerMessages(
     MapFollower maps,
     DiskSpace space,
     BootRequests boot,
+    Membership membership,
     MonitorOrders orders,
     GroupInbox inbox,
     RequestCounter requests,
@@ -54,6 +55,9 @@ internal sealed class PeerMessages(
                 return;
             case MessageType.MapSubscribe:
                 maps.Send(connection, MapSubscribe.Decode(message.Body).Have);
+                return;
+            case MessageType.CloneRefused when connection.Peer.Kind == EntityKind.Monitor:
+                membership.EndAsClone(GatewayReport.Printable(new WireReader(message.Body).ReadString()));
                 return;
             case MessageType.PgQuery when connection.Peer.Kind == EntityKind.Monitor:
                 orders.AnswerQuery(connection, message.Body);

@@ -106,7 +106,7 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
             throw new S3Exception(
                 S3Error.NotImplemented,
                 "Gateways of an older release may still serve this cluster, and would not obey this. "
-                    + "End the upgrade first: storage cluster finish-upgrade"
+                    + "End the upgrade first: storage upgrade finish"
             );
         }
     }

@@ -156,7 +156,7 @@ internal sealed class BackupTargetTable(VolumeStore store)
             throw new ServiceException(
                 ErrorCode.Refused,
                 "backup targets need an upgrade that is finished, because older OSDs would show their keys to "
-                    + "tenants: run 'storage cluster finish-upgrade'"
+                    + "tenants: run 'storage upgrade finish'"
             );
         }
 

@@ -199,7 +199,7 @@ public sealed class JobService(ClusterServices services)
         {
             throw new ServiceException(
                 ErrorCode.Refused,
-                $"{what} need format level {level}: end the upgrade first, with 'storage cluster finish-upgrade'"
+                $"{what} need format level {level}: end the upgrade first, with 'storage upgrade finish'"
             );
         }
     }

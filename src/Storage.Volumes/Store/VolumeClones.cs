@@ -58,7 +58,7 @@ public sealed class VolumeClones(VolumeStore store)
             throw new VolumeException(
                 VolumeProblem.Invalid,
                 "clones need OSDs and gateways of this release: update all daemons, then run "
-                    + "'storage cluster finish-upgrade'"
+                    + "'storage upgrade finish'"
             );
         }
 

@@ -179,7 +179,7 @@ public sealed class VolumeGuards(VolumeStore store)
             throw new VolumeException(
                 VolumeProblem.Invalid,
                 "gateways of an older release may still serve this cluster, and would not obey this: end the upgrade "
-                    + "first, with 'storage cluster finish-upgrade'"
+                    + "first, with 'storage upgrade finish'"
             );
         }
     }

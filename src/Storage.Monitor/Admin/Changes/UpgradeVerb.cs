@@ -52,6 +52,11 @@ internal sealed class UpgradeVerb(MapLeader leader, Func<QuorumView> quorum, Ran
 
                 draft.RaiseLevel(FormatLevel.Newest);
                 message = $"daemons write formats of level {FormatLevel.Newest} from now on";
+                if (draft.Base.Osds.Where(osd => !osd.IsUp).Select(osd => osd.Id).ToArray() is [_, ..] down)
+                {
+                    message += $". Down, and refused until they run this release: {string.Join(", ", down)}";
+                }
+
                 draft.Log(EventLevel.Info, draft.Author, $"the upgrade is finished: {message}");
                 return Verdict.Drafted;
             },

@@ -154,7 +154,7 @@ internal sealed class NamespaceVerbs(MapLeader leader, Random random)
                 draft.Base.Level < FormatLevel.NamespaceTags
                     ? change.Refuse(
                         RefusalReason.NotAllowedNow,
-                        "older OSDs would not obey this: run 'storage cluster finish-upgrade' first"
+                        "older OSDs would not obey this: run 'storage upgrade finish' first"
                     )
                 : draft.FindPool(pool) is not { TierOf: 0, Trash: null }
                     ? change.Refuse(RefusalReason.NotFound, $"there is no pool with id {pool}")

@@ -19,6 +19,7 @@ internal sealed class DaemonCauses(
     // These name daemons that may be down because of them.
     private static readonly HealthCode[] s_reasons =
     [
+        HealthCodes.DaemonTooOld,
         HealthCodes.OsdDatabaseFull,
         HealthCodes.OsdMapForked,
         HealthCodes.MonForked,
