@@ -191,18 +191,18 @@ public sealed class BucketRaceTests
     private sealed class Machine(IObjectClient client, S3Options options, TimeProvider time)
     {
         private readonly Pool _data = new(client, options.DataPool);
-        private readonly BucketIndex _index = new(new Pool(client, options.IndexPool));
+        private readonly BucketIndex _index = new(Pool.OfIndex(client, options, time));
         private readonly ObjectChanges _changes = new(
-            new BucketIndex(new Pool(client, options.IndexPool)),
+            new BucketIndex(Pool.OfIndex(client, options, time)),
             options,
             time
         );
 
-        internal BucketStore Buckets { get; } = new(new Pool(client, options.IndexPool), options, time);
+        internal BucketStore Buckets { get; } = new(Pool.OfIndex(client, options, time), options, time);
 
         internal GarbageCollector Collector { get; } =
             new(
-                new Pool(client, options.IndexPool),
+                Pool.OfIndex(client, options, time),
                 new Pool(client, options.DataPool),
                 options,
                 time,
@@ -285,7 +285,7 @@ public sealed class BucketRaceTests
                     {
                         ObjectEntry? entry = await _index.FindWholeAsync(record, key, null, default);
                         ListingPage page = await new BucketListing(
-                            new Pool(client, options.IndexPool),
+                            Pool.OfIndex(client, options, time),
                             record
                         ).ListAsync("", "", "", 1000, default);
                         Assert.Equal(entry is not null, page.Objects.Exists(item => item.Key == key));

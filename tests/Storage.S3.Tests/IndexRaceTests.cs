@@ -54,7 +54,7 @@ public sealed class IndexRaceTests
         var cluster = new MemoryObjectClient("s3.index", "s3.data");
         var order = new Interleaving(seed, cluster) { LatePercent = latePercent };
         var calm = new Interleaving(0, cluster, order);
-        Pool index = IndexSteps.IndexOf(calm.Client);
+        Pool index = calm.Index;
 
         // Each writer has keys of its own. A size of -1 stands for a key whose last change was given up.
         var sizes = new Dictionary<string, long>();
@@ -68,10 +68,10 @@ public sealed class IndexRaceTests
         cluster.SetLevel(FormatLevel.Newest);
         order.Run(() =>
             Task.WhenAll(
-                WriteAsync(IndexSteps.IndexOf(order.Client), 0, 60),
-                WriteAsync(IndexSteps.IndexOf(order.Client), 1, 60),
-                KeepAsync(IndexSteps.IndexOf(order.Client)),
-                KeepAsync(IndexSteps.IndexOf(order.Client))
+                WriteAsync(order.Index, 0, 60),
+                WriteAsync(order.Index, 1, 60),
+                KeepAsync(order.Index),
+                KeepAsync(order.Index)
             )
         );
 

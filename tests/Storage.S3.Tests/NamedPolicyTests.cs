@@ -133,7 +133,7 @@ public sealed class NamedPolicyTests : IAsyncLifetime
             var race = new Interleaving(seed, new S3World().Cluster);
             race.Run(async () =>
             {
-                var store = new IdentityStore(IndexSteps.IndexOf(race.Client), race.Time);
+                var store = new IdentityStore(race.Index, race.Time);
                 await store.Policies.CreateAsync("bob", new() { Name = "p", Path = "/team/" }, "{}", default);
                 await store.CreateAsync(
                     "bob",

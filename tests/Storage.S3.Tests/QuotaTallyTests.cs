@@ -117,7 +117,7 @@ public sealed class QuotaTallyTests
     }
 
     private static QuotaTally TallyOf(Interleaving order) =>
-        new(new QuotaLedger(IndexSteps.IndexOf(order.Client), "tester", "user", order.Time), order.Time);
+        new(new QuotaLedger(order.Index, "tester", "user", order.Time), order.Time);
 
     private Task<UsageReading> ReadNowAsync() => Task.FromResult(new UsageReading(_stored, 1));
 }

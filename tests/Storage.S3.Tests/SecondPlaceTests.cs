@@ -175,7 +175,7 @@ public sealed class SecondPlaceTests
 
             async Task WorkAsync(int process)
             {
-                Pool own = Pool.OfIndex(run.Client, world.Options, run.Time);
+                Pool own = run.Index;
                 for (int i = 0; i < 4; i++)
                 {
                     Exception? failure = await Record.ExceptionAsync(() =>

@@ -190,7 +190,7 @@ public sealed class VersionRaceTests
     {
         private readonly Pool _data = new(client, options.DataPool);
         private readonly ObjectChanges _changes = new(
-            new BucketIndex(new Pool(client, options.IndexPool)),
+            new BucketIndex(Pool.OfIndex(client, options, time)),
             options,
             time
         );
@@ -203,13 +203,13 @@ public sealed class VersionRaceTests
         internal BucketIndex Index => _changes.Index;
 
         internal Resharder Resharder { get; } =
-            new(new Pool(client, options.IndexPool), options with { MostShardEntries = 1, MostRangeShards = 2 }, time);
+            new(Pool.OfIndex(client, options, time), options with { MostShardEntries = 1, MostRangeShards = 2 }, time);
 
-        internal BucketStore Buckets { get; } = new(new Pool(client, options.IndexPool), options, time);
+        internal BucketStore Buckets { get; } = new(Pool.OfIndex(client, options, time), options, time);
 
         internal GarbageCollector Collector { get; } =
             new(
-                new Pool(client, options.IndexPool),
+                Pool.OfIndex(client, options, time),
                 new Pool(client, options.DataPool),
                 options,
                 time,

@@ -1,6 +1,7 @@
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.S3.Backend;
 using Storage.S3.Protocol;
 using Storage.Tests.Kit.Client;
 using Storage.Wire;
@@ -27,6 +28,9 @@ internal sealed class Interleaving(int seed, IObjectClient cluster, Interleaving
 
     /// <summary>A process on the cluster.</summary>
     internal IObjectClient Client => new Process(this);
+
+    /// <summary>The pool of indexes for such a process, whose pauses take this run's time.</summary>
+    internal Pool Index => Pool.OfIndex(Client, new S3Options(), Time);
 
     public override void Post(SendOrPostCallback d, object? state) => _ready.Enqueue((d, state));
 
