@@ -57,7 +57,10 @@ public sealed class StoppedWorkTests
         {
             await BeginAsync();
             var upkeep = new VolumeUpkeep(Store, Assert.Fail);
-            Task rollback = _world.NewStore(before: (_, _) => WaitAsync(0.2)).RollBackAsync(s_snapshot).AsTask();
+            Task rollback = _world
+                .NewStore(before: (name, _) => WaitAsync(VolumeObjects.TryParseData(name, out ulong _) ? 60 : 0.2))
+                .RollBackAsync(s_snapshot)
+                .AsTask();
             while (!rollback.IsCompleted)
             {
                 await upkeep.RunAsync(Assert.Fail);

@@ -45,6 +45,12 @@ internal sealed class OpenVolume
         }
 
         Registration = registry.Prepare(volume, first, Load);
+        Registration.HeaderRestored += () =>
+        {
+            // A client whose connection ends repeats its requests. One that gets errors hands them to its guest.
+            registry.Warn($"the clients of volume {Volume.Info.Name} have to connect again: its header was restored");
+            Fail();
+        };
         Entry = new HeaderEntry(registry, Registration, earlierClosed);
         Ready = BuildAsync();
     }

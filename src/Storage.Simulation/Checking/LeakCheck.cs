@@ -39,7 +39,10 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
                 .. Enumerable
                     .Range(0, cluster.Scenario.Objects)
                     .Select(ObjectWorkload.NameOf)
-                    .Append("volume_directory")
+                    .Concat([
+                        Cluster.VolumeObjects.Directory,
+                        Cluster.SecondPlace.NameFor(Cluster.VolumeObjects.Directory),
+                    ])
                     .Select(name => remover.Do(() => remover.Workload!.RemoveAsync(name))),
             ],
             TimeSpan.FromSeconds(30),

@@ -173,7 +173,7 @@ internal sealed class GatewayOperator(ClientNode node, DiskModel model)
             try
             {
                 Trace($"begins {what}");
-                await command(dies && Draws.Next(3) == 0 ? GatewayNode.NewStore(node, model, Draws.Next(14)) : _store);
+                await command(dies && Draws.Next(3) == 0 ? GatewayNode.NewStore(node, model, Draws.Next(40)) : _store);
                 Trace($"has done {what}");
                 return true;
             }

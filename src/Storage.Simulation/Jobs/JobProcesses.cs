@@ -34,7 +34,7 @@ internal sealed class JobProcesses(SimulatedCluster cluster, IObjectClient clien
     public void HoldGateways() => Array.ForEach(_gateways, gateway => gateway.PauseAfter(0, TimeSpan.FromSeconds(1.5)));
 
     /// <summary>Starts a command.</summary>
-    public ClusterServices NewCommand() => StartDisturbed("command", draws.Next(2) == 0 ? 35 : 80).Services;
+    public ClusterServices NewCommand() => StartDisturbed("command", draws.Next(2) == 0 ? 70 : 160).Services;
 
     /// <summary>Starts a process that dates its work wrongly, as one of release 1.5 with a wrong clock did.</summary>
     public ClusterServices NewMisled(TimeSpan ahead)

@@ -52,7 +52,7 @@ internal sealed class SimulatedSite(ClientNode node, int number, Action<Exceptio
         string outcome = "done";
         try
         {
-            await command(new MirrorAdmin(Through(NewLife(_random.Next(3) == 0 ? 120 : 0)), default));
+            await command(new MirrorAdmin(Through(NewLife(_random.Next(3) == 0 ? 300 : 0)), default));
             node.Cluster.Coverage.Count("mirror." + what);
             return true;
         }
@@ -73,7 +73,7 @@ internal sealed class SimulatedSite(ClientNode node, int number, Action<Exceptio
         var ending = new List<Task>();
         while (!isOver())
         {
-            DyingCommand life = NewLife(1000);
+            DyingCommand life = NewLife(2000);
             var term = new CancellationTokenSource();
             Task agent = new MirrorAgent(Through(life), Describe).RunAsync(term.Token);
             while (!life.IsDead && !isOver() && (IsCalm || _random.Next(60) > 0))

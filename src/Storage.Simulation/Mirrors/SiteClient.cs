@@ -8,7 +8,8 @@ namespace Storage.Simulation.Mirrors;
 /// so reaches nothing of the other.</summary>
 internal sealed class SiteClient(IObjectClient client, string site, Func<bool> failsWrite) : ForwardingClient(client)
 {
-    public static IReadOnlyList<string> OwnObjects { get; } = [VolumeObjects.Directory, "mirrors"];
+    public static IReadOnlyList<string> OwnObjects { get; } =
+    [VolumeObjects.Directory, SecondPlace.NameFor(VolumeObjects.Directory), "mirrors"];
 
     public override ValueTask<OperationResult> ExecuteAsync(
         long pool,

@@ -186,7 +186,7 @@ internal sealed class CloneWorkload(
         Filler.Fill(written, Draws);
         PageBuffer buffer = _buffers.Rent(length);
         written.CopyTo(buffer.Span);
-        var way = new DyingCommand(cluster, client, Draws.Next(12));
+        var way = new DyingCommand(cluster, client, Draws.Next(36));
         try
         {
             var store = new VolumeStore(way, Loop.TimeProvider, Draws, way) { LockTimes = s_times };
@@ -495,7 +495,7 @@ internal sealed class CloneWorkload(
         while (true)
         {
             bool mayDie = dies && Draws.Next(2) == 0;
-            var way = new DyingCommand(cluster, client, mayDie ? Draws.Next(30) : int.MaxValue);
+            var way = new DyingCommand(cluster, client, mayDie ? Draws.Next(90) : int.MaxValue);
             try
             {
                 await command(new VolumeStore(way, Loop.TimeProvider, Draws, way) { LockTimes = s_times });

@@ -243,7 +243,7 @@ internal sealed class GroupWorkload(
         while (true)
         {
             bool mayDie = dies && Draws.Next(2) == 0;
-            var way = new DyingCommand(cluster, client, mayDie ? Draws.Next(60) : int.MaxValue);
+            var way = new DyingCommand(cluster, client, mayDie ? Draws.Next(180) : int.MaxValue);
             try
             {
                 await command(new VolumeStore(way, Loop.TimeProvider, Draws, way) { LockTimes = s_times });

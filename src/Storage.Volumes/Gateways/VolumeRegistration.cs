@@ -32,10 +32,14 @@ public sealed class VolumeRegistration
         Volume = volume;
         _others = new SilentOpeners(gateway, volume) { Marked = () => OtherPassedOver?.Invoke() };
         volume.Lock?.Others = _others;
+        volume.HeaderRestored = () => HeaderRestored?.Invoke();
     }
 
     /// <summary>Another gateway with clients of the volume has fallen silent, and this one goes on writing.</summary>
     public event Action? OtherPassedOver;
+
+    /// <summary>The header was lost with its PG and restored, without the gateway's entry and its lock.</summary>
+    public event Action? HeaderRestored;
 
     /// <summary>The volume.</summary>
     public Volume Volume { get; }
@@ -328,6 +332,7 @@ public sealed class VolumeRegistration
     private async ValueTask<bool> TryWriteAsync()
     {
         VolumeHead head = await _steps.ReadAsync(default);
+        Volume.NoteVoucher(head.Voucher);
         if (!head.Openers.Contains(Session))
         {
             Volume.Lose(); // a command took this gateway for dead

@@ -80,6 +80,7 @@ public sealed partial class Volume : IVolume
             exclusive.Drain = FlushAsync;
             exclusive.IsNeeded = () => _waitingForLock.Count > 0;
             exclusive.Taken = LookAgainAsync;
+            exclusive.VoucherSeen = NoteVoucher;
         }
     }
 
@@ -142,6 +143,9 @@ public sealed partial class Volume : IVolume
 
     /// <summary>Null until a gateway's session writes by another protocol than vhost-user.</summary>
     internal OtherWriters? OtherWriters { get; set; }
+
+    /// <summary>Called when its header turns out to have been lost and restored; may be null.</summary>
+    internal Action? HeaderRestored { get; set; }
 
     /// <summary>The store that has opened it; null if none has.</summary>
     internal VolumeStore? Store => _store;
@@ -351,6 +355,15 @@ public sealed partial class Volume : IVolume
     /// know of it is not true any more.</summary>
     [Experimental(NoPromise.Id)]
     public void Lose() => IsLost = true;
+
+    /// <summary>The header was read, and has this <see cref="VolumeInfo.Voucher"/>.</summary>
+    internal void NoteVoucher(ulong voucher)
+    {
+        if (Info.Voucher != 0 && voucher != Info.Voucher && !IsLost)
+        {
+            HeaderRestored?.Invoke();
+        }
+    }
 
     /// <summary>Whether it is that volume, or a clone that has read from it.</summary>
     [Experimental(NoPromise.Id)]

@@ -124,6 +124,9 @@ public sealed class VolumeLock
     /// gone.</summary>
     internal Func<ValueTask>? Taken { get; set; }
 
+    /// <summary>Told the header's <see cref="VolumeInfo.Voucher"/> at each look of the owner.</summary>
+    internal Action<ulong>? VoucherSeen { get; set; }
+
     /// <summary>See <see cref="LockWaiters.AfterStall"/>.</summary>
     internal Action<long, VolumeOpeners>? TakenAfterStall { get; set; }
 
@@ -437,6 +440,7 @@ public sealed class VolumeLock
                 bool renewed = renews && await RenewAsync();
                 written = renews ? began : written;
                 VolumeHead head = await _steps.ReadAsync(default);
+                VoucherSeen?.Invoke(head.Voucher);
                 if (head.Lock?.Owner != Owner)
                 {
                     Lose(ResultCode.Blocklisted, null); // nobody takes it without fencing us

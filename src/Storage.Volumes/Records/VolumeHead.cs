@@ -29,6 +29,9 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
     /// <summary>The attribute of <see cref="SilentOpeners"/>; null if it has none.</summary>
     public byte[]? PackedPassedOver { get; private init; }
 
+    /// <inheritdoc cref="VolumeInfo.Voucher"/>
+    public ulong Voucher { get; private init; }
+
     public MirrorMark Mirror { get; private init; }
 
     /// <summary>Who may open the volume.</summary>
@@ -64,6 +67,7 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
             CommandStamp = HeaderNumber.Decode(attributes.GetValueOrDefault(StampAttribute)),
             UnflushedBy = HeaderNumber.Decode(attributes.GetValueOrDefault(UnflushedMark.Attribute)),
             PackedPassedOver = attributes.GetValueOrDefault(SilentOpeners.Attribute),
+            Voucher = HeaderNumber.Decode(attributes.GetValueOrDefault(SecondPlace.VouchedAttribute)),
             Mirror = MirrorMark.Decode(attributes),
             Attachments = VolumeAttachments.Decode(volume, attributes.GetValueOrDefault(VolumeAttachments.Attribute)),
             Targets = TargetMarks.Decode(volume, attributes.GetValueOrDefault(TargetMarks.Attribute)),

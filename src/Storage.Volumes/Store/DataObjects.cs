@@ -92,6 +92,9 @@ internal sealed class DataObjects(VolumeStore store)
 
                 await KeepLockAsync(volume, cancellation);
                 (long index, Task<ResultCode> oldest) = underWay.Peek();
+
+                // A PG may keep this waiting. A command that fell silent meanwhile would be taken for dead.
+                await store.Import.WaitAsync(volume, oldest, cancellation);
                 ResultCode result = await oldest;
                 _ = underWay.Dequeue();
                 ObjectCalls.ThrowUnless(

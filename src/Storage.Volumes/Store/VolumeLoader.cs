@@ -72,6 +72,7 @@ internal sealed class VolumeLoader(VolumeStore store)
 
         VolumeInfo info = await store.Headers.ReadHeaderAsync(pool.Id, now.Name, now.Id, cancellation)
             ?? throw new VolumeException(VolumeProblem.NotFound, $"volume {now.Name} is gone");
+        volume.NoteVoucher(info.Voucher);
         if (info.IsRemoving && volume.Maintenance is null && now.Snapshot is null)
         {
             throw new VolumeException(VolumeProblem.Removing, $"volume {now.Name} is being removed");

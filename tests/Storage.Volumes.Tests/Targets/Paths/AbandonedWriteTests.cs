@@ -50,6 +50,31 @@ public sealed class AbandonedWriteTests
     }
 
     [Fact]
+    public void A_writer_whose_header_was_lost_and_restored_is_told_to_connect_again()
+    {
+        var world = new TargetWorld();
+        world.Run(async () =>
+        {
+            await TestDisks.CreateAsync(world, "plain");
+            VolumeSession first = await world.A.OpenPlainAsync(world.NameOf("disk"));
+            await first.FillAsync(0, 2);
+            var ended = new TaskCompletionSource();
+            first.Failed += () => ended.TrySetResult();
+
+            var loss = new ObjectOperation().Add(OperationCode.Remove);
+            (
+                await world.Cluster.Client.ExecuteAsync(first.Info.PoolId, first.Info.HeaderObject, loss, default)
+            ).Dispose();
+            await ended.Task;
+            first.Dispose();
+
+            VolumeSession again = await world.A.OpenPlainAsync(world.NameOf("disk"));
+            Assert.Equal(2, await again.ValueAtAsync(0));
+            Assert.Equal(ResultCode.Ok, await again.FillAsync(0, 3));
+        });
+    }
+
+    [Fact]
     public void A_reader_outlasts_the_pause_of_its_gateway_and_may_write_when_no_old_write_can_come_any_more()
     {
         var world = new TargetWorld();
