@@ -299,6 +299,8 @@ public sealed class MonitorDaemon : IDisposable
         page.Histogram("storage_raft_persist_seconds", "Synced writes of its log").Add(_parts.Disk.PersistLatency);
         page.Gauge("storage_mon_sick", "Whether it avoids leading because of its disk or links")
             .Add(_parts.Fitness.IsSick);
+        page.Gauge("storage_mon_clock_error_seconds", "How far its clock is ahead of the cluster's time")
+            .Add(Clock.Error.TotalSeconds);
         page.Counter("storage_audit_entries_total", "Entries that the audit log has taken").Add(State.Audit.Last);
         page.Counter("storage_notices_total", "Beginnings and ends of causes that the receivers were meant to get")
             .Add(new Notifications.Outbox(State.Records).Last);

@@ -381,6 +381,27 @@ public sealed class ScrubTests
     }
 
     [Fact]
+    public void AScrubThatWasDatedInTheFutureDoesNotPutOffTheNext()
+    {
+        var cluster = new OsdCluster(3, configure: options => options with { ScrubInterval = TimeSpan.FromMinutes(1) });
+        cluster.WaitClean();
+        cluster.Monitor.Time = () => new TimeReading(TimeState.Agreed, Now().AddDays(40));
+        cluster.RunFor(100);
+        Assert.True(LastScrub() > Now().AddDays(39));
+
+        cluster.Monitor.Time = null;
+        cluster.RunFor(100);
+        Assert.InRange(LastScrub(), Now().AddSeconds(-100), Now().AddSeconds(1));
+
+        DateTimeOffset Now() => cluster.Loop.TimeProvider.GetUtcNow();
+
+        DateTimeOffset LastScrub() =>
+            DateTimeOffset.FromUnixTimeMilliseconds(
+                cluster.Daemon(cluster.Primary(cluster.Group)).ScrubStatusOf(cluster.Group)!.Value.LastScrub
+            );
+    }
+
+    [Fact]
     public void FlagsForbidTheScheduleButNotTheOperator()
     {
         var cluster = new OsdCluster(3, configure: options =>

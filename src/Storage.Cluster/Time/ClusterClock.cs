@@ -34,7 +34,8 @@ public sealed class ClusterClock(TimeProvider machine, Func<TimeReading> read) :
 
     /// <summary>Says how far a clock is off, as in <c>40d 0h ahead of</c>.</summary>
     public static string Describe(TimeSpan error) =>
-        $"{Durations.Rough(error.Duration())} {(error > TimeSpan.Zero ? "ahead of" : "behind")}";
+        Durations.Rough(TimeSpan.FromMinutes(Math.Round(error.Duration().TotalMinutes)))
+        + (error > TimeSpan.Zero ? " ahead of" : " behind");
 
     /// <summary>Says how the monitors' clocks have leapt, and how long destructive work waits.</summary>
     public static string DescribeLeap(TimeReading reading) =>

@@ -30,12 +30,11 @@ public readonly record struct TimeReading(
     TimeSpan Wait = default
 )
 {
-    // No clock of Linux shows a time after the year 2262. The limit keeps all sums within the calendar.
-    private const long MostTicks = 1000 * 365 * TimeSpan.TicksPerDay;
+    /// <summary>No clock shows a later time: those of Linux end in the year 2262. The limit keeps all sums within the
+    /// calendar.</summary>
+    public const long LatestUnixMilliseconds = 1000 * 365 * TimeSpan.MillisecondsPerDay;
 
-    /// <summary>Whether a clock can show this number of ticks since the year 1.</summary>
-    public static bool IsTime(long ticks) =>
-        ticks > DateTimeOffset.UnixEpoch.UtcTicks - MostTicks && ticks < DateTimeOffset.UnixEpoch.UtcTicks + MostTicks;
+    private const long MostTicks = LatestUnixMilliseconds * TimeSpan.TicksPerMillisecond;
 
     /// <summary>Reads a length of time in ticks.</summary>
     /// <exception cref="MalformedDataException">The bytes end, or it is longer than 1000 years.</exception>
@@ -70,4 +69,7 @@ public readonly record struct TimeReading(
         State == TimeState.Unknown ? TimeSpan.Zero
         : (clock - Kept).Duration() <= (clock - Kept - Leap).Duration() ? clock - Kept
         : clock - Kept - Leap;
+
+    private static bool IsTime(long ticks) =>
+        ticks > DateTimeOffset.UnixEpoch.UtcTicks - MostTicks && ticks < DateTimeOffset.UnixEpoch.UtcTicks + MostTicks;
 }

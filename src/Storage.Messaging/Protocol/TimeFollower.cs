@@ -103,6 +103,7 @@ public sealed class TimeFollower
     {
         if (
             _time.Read() is { State: TimeState.Unknown } own
+            && map.ModifiedUnixMilliseconds is > 0 and < TimeReading.LatestUnixMilliseconds
             && TimeSpan.FromMilliseconds(map.ModifiedUnixMilliseconds - own.Kept.ToUnixTimeMilliseconds()) is var lead
             && lead > ClusterClock.Tolerance
         )

@@ -71,7 +71,7 @@ internal sealed class ClockSurvey(MonitorContext context, PeerTable peers)
         long there = reader.ReadInt64();
         TimeReading reading = reader.Remaining > 0 ? TimeReading.Decode(ref reader) : default;
         TimeSpan now = context.Carried.Running;
-        if (askedAt > now || now - askedAt > s_fresh || there is < 0 or > uint.MaxValue * 4000L)
+        if (askedAt > now || now - askedAt > s_fresh || there is < 0 or >= TimeReading.LatestUnixMilliseconds)
         {
             return default;
         }

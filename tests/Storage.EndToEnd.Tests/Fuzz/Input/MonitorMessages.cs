@@ -23,6 +23,15 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
         {
             8 => Spoil(new PeerMessage(MessageType.MonitorCall, SomeCall().Encode())),
             0 => new PeerMessage(MessageType.MonitorPing, random.Bytes(random.Length(100))),
+            2 when random.OneIn(2) => Spoil(
+                PeerMessage.Of(
+                    MessageType.ClusterTime,
+                    new TimeQuestion(
+                        TimeSpan.FromSeconds(random.Next(100)),
+                        TimeSpan.FromDays(random.Next(-2, 3))
+                    ).Encode
+                )
+            ),
             1 or 2 => Spoil(PeerMessage.Of(MessageType.NewestEpoch, body => Numbered(body))),
             4 => PeerMessage.Of(
                 MessageType.GatewayReport,
