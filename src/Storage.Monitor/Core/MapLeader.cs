@@ -178,6 +178,7 @@ public sealed partial class MapLeader
             return null;
         }
 
+        Invariant.Holds(_inFlight.Count == 0, "changes of a decided proposal have had no answer");
         if (_state.Map is null)
         {
             _isInFlight = true;
@@ -258,7 +259,7 @@ public sealed partial class MapLeader
     /// monitor leads no longer.</param>
     public void Decided(bool committed)
     {
-        Invariant.Holds(_isInFlight);
+        Invariant.Holds(_isInFlight, "a proposal is decided that was never made");
         _isInFlight = false;
         MapChange[] changes = [.. _inFlight];
         _inFlight.Clear();
@@ -354,9 +355,13 @@ public sealed partial class MapLeader
         }
 
         ClusterMapIncrement? made = draft.Build();
-        Invariant.Holds(made is not null || !draft.Private.IsEmpty || _inFlight.Count == 0);
+        Invariant.Holds(
+            made is not null || !draft.Private.IsEmpty || _inFlight.Count == 0,
+            "a change counts as drafted and has changed nothing"
+        );
         if (made is not null)
         {
+            MapRules.Assert(draft.Base, made);
             draft.Base.Lineage.Seal(made, beginsBranch: draft.Base.Lineage.Branch != _ownBranch);
             _ownBranch = made.Link is { BeginsBranch: true } link ? link.Hash : _ownBranch;
         }
