@@ -42,7 +42,7 @@ public static class VolumeObjects
     /// <summary>Whether an object holds data or records of volumes.</summary>
     public static bool Contains(string objectName) => objectName.StartsWith("volume_", StringComparison.Ordinal);
 
-    /// <summary>Whether gateways write an object anew every few seconds, so that only its newest state counts.</summary>
+    /// <summary>Whether gateways write an object anew every few seconds, so only its newest state counts.</summary>
     public static bool IsSignOfLife(string objectName) =>
         objectName.StartsWith(GatewayPrefix, StringComparison.Ordinal)
         || objectName is "volume_activity" or "volume_surplus";

@@ -49,6 +49,9 @@ public sealed partial class OsdDaemon
     /// <summary>Since when this OSD has been up with the disk that it has.</summary>
     public Epoch DiskSince => _maps.DiskSince;
 
+    /// <summary>Its disk has certainly lost writes, which may be of any interval before this epoch.</summary>
+    public Epoch LostBefore => _maps.Losses.Trust.LostBefore;
+
     /// <summary>Lives of other OSDs that are proven to be over, by the epoch in which they began.</summary>
     public IReadOnlyDictionary<OsdId, Epoch> KnownDead => _deaths.Latest;
 

@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Osd;
 using Storage.Simulation.Clusters;
+using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Checking;
 
@@ -23,7 +24,11 @@ internal static class CleanCheck
     /// it, but must have all of its copies.</summary>
     /// <returns>Null if the copy may go.</returns>
     public static string? WhyStrayIsNeeded(SimulatedCluster cluster, OsdNode first, PgId id) =>
-        first.FindGroup(id) is { } primary && primary.StateWords.Contains("backfill_toofull", StringComparison.Ordinal)
+        first.FindGroup(id) is { } primary
+        && cluster.Coverage.Exempts(
+            Exemption.StrayOfFullGroup,
+            primary.StateWords.Contains("backfill_toofull", StringComparison.Ordinal)
+        )
             ? WhyNotComplete(cluster, primary)
             : WhyNotClean(cluster, first, id);
 

@@ -5,6 +5,7 @@ using Storage.Monitor.Sessions;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
+using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Checking;
 
@@ -183,7 +184,10 @@ internal sealed class DownWatch(SimulatedCluster cluster)
             TimeSpan now = cluster.Loop.Now;
             if (
                 after.IsSick(osd.Id) // HealthWatch checks the reason for the mark
-                || (after.Level < FormatLevel.SickDisks && cluster.Tolerance.HasHadSickDisk(osd.Id))
+                || cluster.Coverage.Exempts(
+                    Exemption.SickBeforeMarks,
+                    after.Level < FormatLevel.SickDisks && cluster.Tolerance.HasHadSickDisk(osd.Id)
+                )
             )
             {
                 continue;

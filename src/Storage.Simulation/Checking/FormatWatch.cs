@@ -7,7 +7,8 @@ using Storage.Simulation.Running;
 
 namespace Storage.Simulation.Checking;
 
-/// <summary>Nobody is sent a map, or a change of it, in a form that its build does not read.</summary>
+/// <summary>Nobody is sent a map, or a change of it, in a form that its build does not read. An older daemon
+/// is refused by the mere head of such a map.</summary>
 internal static class FormatWatch
 {
     public static void OnSending(PeerIdentity peer, MessageType type, ReadOnlySpan<byte> body)
@@ -30,7 +31,8 @@ internal static class FormatWatch
         if (type == MessageType.MapUpdate)
         {
             MapUpdate update = MapUpdate.Decode(body);
-            Check(peer, update.Full);
+            bool isRefusal = update.Full.Length == 2 && peer.Kind != EntityKind.Client; // a form, and no map
+            Check(peer, isRefusal ? default : update.Full);
             foreach (ReadOnlyMemory<byte> increment in update.Increments)
             {
                 Check(peer, increment);

@@ -4,6 +4,7 @@ using Storage.ObjectStore;
 using Storage.Osd;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
+using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Checking;
 
@@ -488,12 +489,14 @@ internal sealed class GroupWatch(SimulatedCluster cluster, StripeLayout? layout)
                 continue;
             }
 
-            int copies = 0;
+            int copies = 0,
+                removed = 0;
             uint shards = 0;
             foreach (OsdNode osd in cluster.Osds)
             {
                 PgVersion has = NewestOn(osd, id, head);
-                if (has >= entry.VersionAfter || (has == PgVersion.Zero && HasLost(record, osd, head, entry.Version)))
+                removed += has == PgVersion.Zero && HasLost(record, osd, head, entry.Version) ? 1 : 0;
+                if (has >= entry.VersionAfter)
                 {
                     // Two disks with the same shard count once.
                     uint shard = osd.ShardOf(new CollectionId(id), head) is { } stored ? 1u << stored.Shard : 0;
@@ -502,9 +505,16 @@ internal sealed class GroupWatch(SimulatedCluster cluster, StripeLayout? layout)
                 }
             }
 
-            // Destroyed disks took theirs along.
-            int needed = Math.Min(least, pool.MinSize) - cluster.Destroyed.Count;
-            if (copies < needed && copies + CountRemovedShards(id, head, entry.Version, shards) < needed)
+            int lacking = Math.Min(least, pool.MinSize) - copies,
+                destroyed = cluster.Destroyed.Count;
+            if (
+                lacking > 0
+                && !cluster.Coverage.Exempts(Exemption.CopyDestroyed, lacking <= destroyed)
+                && !cluster.Coverage.Exempts(
+                    Exemption.CopyTakenByUndoneRemoval,
+                    lacking <= destroyed + removed + CountRemovedShards(id, head, entry.Version, shards)
+                )
+            )
             {
                 throw Broken(id, $"{head} was committed at {entry.Version}, and {copies} disks have it");
             }

@@ -1,6 +1,7 @@
 using Storage.Rpc.Admin;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
+using Storage.Simulation.Tracing;
 using Storage.Simulation.Workloads;
 
 namespace Storage.Simulation.Checking;
@@ -55,7 +56,7 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
             cluster.Coverage.Counts.GetValueOrDefault("fault.CrashClient") > 0
             || cluster.Coverage.Counts.GetValueOrDefault("job.gateway_died") > 0
             || cluster.Coverage.Counts.GetValueOrDefault("volume.command_died") > 0;
-        if (gaveUp || clientDied)
+        if (gaveUp || cluster.Coverage.Exempts(Exemption.HeadersOfDeadCommand, clientDied))
         {
             clock.AwaitAll(
                 [remover.Do(() => remover.Workload!.RemoveListedAsync(gaveUp ? "" : "volume_header."))],

@@ -6,6 +6,7 @@ using Storage.Osd;
 using Storage.Osd.Protocol;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
+using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Checking;
 
@@ -250,7 +251,10 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
             DurableGroup durable = copy.Durable.Of(id);
             if (
                 (durable.LastUpdate < version || durable.LastEpochStarted < group.Interval)
-                && !(copy.WasReplaced && durable.LastEpochStarted < group.Interval)
+                && !cluster.Coverage.Exempts(
+                    Exemption.MemberReplaced,
+                    copy.WasReplaced && durable.LastEpochStarted < group.Interval
+                )
             )
             {
                 throw new SimulationFailedException(

@@ -2,6 +2,7 @@ using Storage.Cluster;
 using Storage.Osd;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
+using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Checking;
 
@@ -217,11 +218,17 @@ internal sealed class PastWatch(SimulatedCluster cluster)
 
             bool WasThere(PastInterval past)
             {
-                Epoch since =
-                    member == first.Id ? first.DiskSince
-                    : first.Map!.IsUp(member) && primary.PeerOf(member) is { HasInfo: true } peer ? peer.DiskSince
-                    : Epoch.None;
-                return since != Epoch.None && since <= past.First && cluster.Osds[member.Value].ForgotAt < past.First;
+                (Epoch since, Epoch lostBefore) =
+                    member == first.Id ? (first.DiskSince, first.LostBefore)
+                    : first.Map!.IsUp(member) && primary.PeerOf(member) is { HasInfo: true } peer
+                        ? (peer.DiskSince, peer.LostBefore)
+                    : default;
+
+                // Only a loss that the disk is certain of, and that a fault has caused, is a reason to wait for it.
+                bool hasLost = lostBefore > past.First && cluster.Osds[member.Value].ForgotAt >= past.First;
+                return since != Epoch.None
+                    && since <= past.First
+                    && !cluster.Coverage.Exempts(Exemption.WaitForForgetfulDisk, hasLost);
             }
         }
     }

@@ -5,6 +5,7 @@ using Storage.Osd;
 using Storage.Osd.Protocol;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
+using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Checking;
 
@@ -28,6 +29,7 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
     {
         foreach ((OsdId, PgId) copy in _copied.Keys.Where(copy => copy.Osd == osd).ToArray())
         {
+            cluster.Coverage.Exempts(Exemption.ReceiptOfReplacedDisk);
             _copied.Remove(copy);
         }
     }

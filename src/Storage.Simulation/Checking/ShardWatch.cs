@@ -22,9 +22,9 @@ internal sealed class ShardWatch(SimulatedCluster cluster, StripeLayout layout)
         {
             OsdNode osd = cluster.Osds[member.Value];
             if (
-                !osd.HasGoneBackIn(primary.Interval)
-                && osd.FindGroup(primary.Id) is { } group
+                osd.FindGroup(primary.Id) is { } group
                 && group.Interval == primary.Interval
+                && !osd.HasGoneBackIn(primary.Interval)
             )
             {
                 if (group.Info.Shard is not { } shard || members[shard] is not null)

@@ -9,6 +9,7 @@ using Storage.Rpc.Admin;
 using Storage.Simulation.Checking;
 using Storage.Simulation.Disks;
 using Storage.Simulation.Processes;
+using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Clusters;
 
@@ -101,6 +102,9 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
     /// <summary>Since when it has been up with the disk that it has.</summary>
     public Epoch DiskSince => _daemon?.DiskSince ?? Epoch.None;
 
+    /// <inheritdoc cref="OsdDaemon.LostBefore"/>
+    public Epoch LostBefore => _daemon?.LostBefore ?? Epoch.None;
+
     /// <summary>Lives of other OSDs that it holds to be over, by the epoch in which they began.</summary>
     public IReadOnlyDictionary<OsdId, Epoch> KnownDead => _daemon?.KnownDead ?? s_nobody;
 
@@ -175,7 +179,8 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
 
     /// <summary>Whether it has started again from a disk that went back during an interval. That disk may know the
     /// interval and lack its work, but the new life has no part in it.</summary>
-    public bool HasGoneBackIn(Epoch interval) => ForgotAt >= interval && !IsUp;
+    public bool HasGoneBackIn(Epoch interval) =>
+        Cluster.Coverage.Exempts(Exemption.MemberWentBack, ForgotAt >= interval && !IsUp);
 
     /// <summary>The machine loses power, and its disk the last writes that it has confirmed.</summary>
     /// <param name="pick">Chooses how many, and what a mount sees of that.</param>

@@ -128,6 +128,9 @@ internal sealed class OsdProcess
     /// <summary>Since when it has been up with the disk that it has.</summary>
     public Epoch DiskSince => _daemon.DiskSince;
 
+    /// <inheritdoc cref="OsdDaemon.LostBefore"/>
+    public Epoch LostBefore => _daemon.LostBefore;
+
     /// <summary>Lives of other OSDs that it holds to be over, by the epoch in which they began.</summary>
     public IReadOnlyDictionary<OsdId, Epoch> KnownDead => _daemon.KnownDead;
 

@@ -101,7 +101,11 @@ internal sealed class SimulatedCluster
     public HashSet<OsdNode> Destroyed { get; } = [];
 
     /// <summary>Whether an operator declared disks lost, and what was acknowledged with them.</summary>
-    public bool IsDataGivenUp { get; set; }
+    public bool IsDataGivenUp
+    {
+        get;
+        set => field = Coverage.Exempts(Exemption.DataGivenUp, value);
+    }
 
     /// <summary>Knows which blocks may be given up without an operator.</summary>
     public LossCheck Losses => field ??= new(this);
@@ -347,7 +351,11 @@ internal sealed class SimulatedCluster
 
     /// <summary>PGs are about to go on without committed entries, and the caller checks what becomes of those.
     /// </summary>
-    public void ForgetCommitted() => _groupWatches.Clear();
+    public void ForgetCommitted()
+    {
+        Coverage.Exempts(Exemption.CommittedForgotten);
+        _groupWatches.Clear();
+    }
 
     /// <summary>Nothing has disturbed OSDs, disks and network for long, and the disks are not slow.</summary>
     public bool IsQuiet => _workWatch.IsQuiet;

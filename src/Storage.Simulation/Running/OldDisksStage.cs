@@ -133,7 +133,7 @@ internal sealed class OldDisksStage(SimulatedCluster cluster, RunClock clock, Cl
         var ids = new OsdIdsRequest { Osds = { sound.Select(osd => osd.Id.Value) }, Confirmed = true };
         if (cluster.SpareOsds >= sound.Length && _random.Next(2) == 0)
         {
-            cluster.Command("OsdIn", ids, OsdIdsReply.Parser); // one that the monitors marked out would return by itself
+            cluster.Command("OsdIn", ids, OsdIdsReply.Parser); // if the monitors marked it out, it would come back in
             cluster.Command("OsdOut", ids, OsdIdsReply.Parser);
             cluster.Coverage.Count("old_disks.moved");
             clock.RunFor(TimeSpan.FromSeconds(10));

@@ -1,6 +1,7 @@
 using Storage.Nfs;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
+using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Shares;
 
@@ -43,7 +44,7 @@ internal sealed class FileUser(ClientNode node, ShareModel model, string name) :
     }
 
     // A server that has died after its change cannot tell its successor, to which the repetition looks like a mistake.
-    private static async Task UnlessRepeatedAsync(Task change)
+    private async Task UnlessRepeatedAsync(Task change)
     {
         try
         {
@@ -52,6 +53,7 @@ internal sealed class FileUser(ClientNode node, ShareModel model, string name) :
         catch (Nfs4Exception e) when (e is { Status: NfsStatus.NoEntry, IsRepeated: true })
         {
             // The next comparison shows whether it was really carried out.
+            Cluster.Coverage.Exempts(Exemption.RepeatedAtNextServer);
         }
     }
 
@@ -113,6 +115,7 @@ internal sealed class FileUser(ClientNode node, ShareModel model, string name) :
         {
             // The first try has freed the removed file, and its server has died before it could answer.
             Cluster.Coverage.Count("share.last_close_repeated");
+            Cluster.Coverage.Exempts(Exemption.RepeatedAtNextServer);
         }
     }
 

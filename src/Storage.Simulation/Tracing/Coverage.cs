@@ -24,6 +24,21 @@ public sealed class Coverage
         }
     }
 
+    /// <summary>Counts that a check makes an exemption, if it applies.</summary>
+    /// <returns><paramref name="applies"/>.</returns>
+    public bool Exempts(Exemption exemption, bool applies = true)
+    {
+        if (applies)
+        {
+            Count(NameOf(exemption));
+        }
+
+        return applies;
+    }
+
+    /// <summary>The name that an exemption is counted under, as in <c>exempt.data_given_up</c>.</summary>
+    public static string NameOf(Exemption exemption) => "exempt." + SnakeCase(exemption.ToString());
+
     /// <summary>Adds another run's counts.</summary>
     /// <param name="other">The other run.</param>
     public void Add(IReadOnlyDictionary<string, long> other)

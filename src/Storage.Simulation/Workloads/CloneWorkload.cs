@@ -445,7 +445,11 @@ internal sealed class CloneWorkload(
         byte[] read = new byte[length];
         read.AsSpan().Fill(0xA5);
         ResultCode result = await volume.ReadAsync(offset, read);
-        if (result != ResultCode.Ok && cluster.Damaged.Count == 0 && !cluster.IsDataGivenUp)
+        if (
+            result != ResultCode.Ok
+            && !cluster.IsDataGivenUp
+            && !cluster.Coverage.Exempts(Exemption.UnreadableBesideDamage, cluster.Damaged.Count > 0)
+        )
         {
             throw new SimulationFailedException($"{volume.Info.Name} cannot be read, and no copy is damaged: {result}");
         }
@@ -512,7 +516,7 @@ internal sealed class CloneWorkload(
                         {
                             Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt
                         }
-                    || e is ObjectOperationException { Result: ResultCode.Blocklisted } // so slow that it seemed dead
+                    || way.WasFencedAsSlow(e, s_times)
                     || e is VolumeException { Problem: not VolumeProblem.Invalid }
                 )
             {

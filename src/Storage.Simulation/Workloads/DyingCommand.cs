@@ -3,6 +3,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Simulation.Clusters;
+using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Workloads;
 
@@ -17,6 +18,7 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
         Volumes.IShareAuthority
 {
     private readonly CommandAuthority _authority = new(cluster);
+    private readonly TimeSpan _begunAt = cluster.Loop.Now;
     private int _left = steps;
 
     /// <summary>It has died.</summary>
@@ -24,6 +26,19 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
 
     /// <summary>Told of each lock owner before it is fenced; may be null.</summary>
     public Action<ulong>? Fencing { get; init; }
+
+    /// <summary>Whether it has failed because it was fenced, after it had taken so long that it seemed dead.</summary>
+    /// <param name="failure">What it has thrown.</param>
+    /// <param name="times">Those by which others wait for its lock.</param>
+    public bool WasFencedAsSlow(Exception failure, VolumeLockTimes times)
+    {
+        const double ClockMargin = 0.8;
+        return cluster.Coverage.Exempts(
+            Exemption.SlowCommandFenced,
+            failure is ObjectOperationException { Result: ResultCode.Blocklisted }
+                && cluster.Loop.Now - _begunAt >= times.Patience * ClockMargin
+        );
+    }
 
     /// <summary>Lets it live on for ever, unless it has died.</summary>
     public void Spare() => _left = IsDead ? _left : int.MaxValue;

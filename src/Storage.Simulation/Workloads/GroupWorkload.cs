@@ -260,7 +260,7 @@ internal sealed class GroupWorkload(
                         {
                             Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt
                         }
-                    || e is ObjectOperationException { Result: ResultCode.Blocklisted } // so slow that it seemed dead
+                    || way.WasFencedAsSlow(e, s_times)
                     || e is VolumeException { Problem: not VolumeProblem.Invalid }
                 )
             {

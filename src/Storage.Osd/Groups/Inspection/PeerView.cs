@@ -18,6 +18,9 @@ public readonly struct PeerView
     /// <summary>The epoch from which on it was up with its disk; none if it never was.</summary>
     public Epoch DiskSince => _peer.DiskSince;
 
+    /// <summary>Its disk has certainly lost writes, which may be of any interval before this epoch.</summary>
+    public Epoch LostBefore => _peer.DiskTrust.LostBefore;
+
     /// <summary>What its copy holds.</summary>
     public CopyInfo Info => CopyInfo.Of(_peer.Info);
 

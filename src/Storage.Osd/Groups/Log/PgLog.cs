@@ -77,7 +77,7 @@ internal readonly record struct PgLogEntry(
         : IsAdopted ? ReadAdopted()
         : Version;
 
-    /// <summary>The entry by which an object goes from one version to a forgotten one; Zero stands for absent.</summary>
+    /// <summary>The entry by which an object goes from one version to a forgotten one; Zero is absent.</summary>
     public static PgLogEntry Adopting(PgVersion version, ObjectId id, PgVersion prior, PgVersion forgotten)
     {
         var writer = new WireWriter(12);

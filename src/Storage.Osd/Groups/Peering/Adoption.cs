@@ -110,7 +110,7 @@ internal sealed class Adoption(
     }
 
     /// <summary>A copy that is no keeper is about to follow the PG's log, or to be removed. If no witness could vouch
-    /// for that log, nobody can tell whether the copy's last writes were torn or were forgotten by the others.</summary>
+    /// for that log, nobody can tell whether the copy's last writes were torn or forgotten by the others.</summary>
     public void ReportIfInDoubt(OsdId osd, PgInfo copy)
     {
         Resumption next = Array.Find(state.History.Resumptions, one => one.Interval > copy.LastEpochStarted);

@@ -75,7 +75,7 @@ internal sealed class PgHistory
     /// <summary>The last time that the PG went on without a part of its log.</summary>
     public LostLog LostLog;
 
-    /// <summary>With which logs the last intervals started, oldest first. The array is replaced, never changed.</summary>
+    /// <summary>With which logs the last intervals started, oldest first. The array is never changed.</summary>
     public Resumption[] Resumptions = [];
 
     /// <summary>What the PG has lost because its disks forgot.</summary>
