@@ -44,6 +44,7 @@ public readonly record struct UsageKey(long Hour, string Kind, string Owner, str
 /// writes its own sums under its own keys, so a write that is repeated counts nothing twice. Not thread-safe.
 /// <code>
 /// key   = hour (8 digits), kind, owner, name, writer or writer@tenure; with tabs between
+///         (the writer is followed by +N once its clock was set back N times)
 /// value = version u8 (1), the six counts i64
 /// </code>
 /// </summary>
