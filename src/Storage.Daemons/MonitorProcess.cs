@@ -81,7 +81,14 @@ public sealed class MonitorProcess(
                             + (Machine.Disks.Disk.Holding(folder) is { } disk ? $", device {disk.Description}" : ""),
                         Reserve = new ReserveFile(folder, 4 * FileRaftStorage.DefaultSegmentBytes),
                         CheckOtherFiles = findings =>
-                            FolderCheck.Run(folder, context.Home, () => MonitorStore.Read(folder), findings),
+                            FolderCheck.Run(
+                                folder,
+                                context.Home,
+                                () =>
+                                    MonitorStore.Read(folder) is var now
+                                    && (now.Fsid, now.Id) == (options.Fsid, options.Id),
+                                findings
+                            ),
                         DiskWorker = points is null ? _disk : new FaultyDiskWorker(_disk, points, _thread.Loop),
                     },
                     ClientSession.NewRandom(),

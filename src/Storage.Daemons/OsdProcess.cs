@@ -89,10 +89,16 @@ public sealed class OsdProcess(
 
     private void CheckOtherFiles(FileFindings findings)
     {
-        FolderCheck.Run(folder, context.Home, () => DaemonFile.Read(folder, file.Role), findings);
+        FolderCheck.Run(
+            folder,
+            context.Home,
+            () => DaemonFile.Read(folder, file.Role) is var now && (now.Fsid, now.Id) == (file.Fsid, file.Id),
+            findings
+        );
         if (OsdDisk.IdOf(folder) is { } store)
         {
-            findings.Damaged.AddRange(new KeyHeaders(SmartSource.Installed.Folder).ReadDamage(store));
+            var headers = new KeyHeaders(SmartSource.Installed.Folder);
+            findings.Check("its encryption", () => headers.ReadDamage(store).FirstOrDefault());
         }
     }
 

@@ -169,6 +169,23 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void EqualCopiesAreNotVerifiedOnDaemonsWithDamagedFiles()
+    {
+        Report("active+clean");
+        ClusterStatistics statistics = _core.Leader.Statistics;
+        PgView view = statistics.Views(_core.Map, _core.Now, TimeSpan.FromMinutes(1)).First();
+        view = view with
+        {
+            Report = view.Report! with { Proof = view.Report.Proof with { State = ProofState.Verified } },
+        };
+        Assert.Empty(Proofs.Of(view, statistics).Unknown);
+        statistics.DamagedMonitor = "b";
+        Assert.Equal("mon.b has damaged files", Proofs.Of(view, statistics).Unknown);
+        BringAbout("OSD_STORE_DAMAGED");
+        Assert.Equal("osd.1 has damaged files", Proofs.Of(view, statistics).Unknown);
+    }
+
+    [Fact]
     public void PgsThatStillServeReadsAreNotCalledInactive()
     {
         Report("peered+readonly+undersized+degraded");

@@ -92,10 +92,10 @@ public sealed partial class MonitorClusterTests
         GiveDisks();
         Node other = _nodes.First(node => node != Leader());
         other.Disk!.Damage = "monitor.json is missing";
-        Assert.Equal(_nodes.Count, Order(ScrubKind.Stores).Instructed.Count);
+        Assert.Contains($"mon.{other.Daemon!.Name}", Order(ScrubKind.Stores).Instructed);
         Wait(3);
         Assert.Empty(Order(ScrubKind.StoresUnderWay).Instructed);
-        Assert.Matches($"^mon.{other.Daemon!.Name} .*monitor.json is missing", HealthDetail("MON_STORE_DAMAGED"));
+        Assert.Matches($"^mon.{other.Daemon.Name} .*monitor.json is missing", HealthDetail("MON_STORE_DAMAGED"));
 
         other.Disk.Damage = null;
         Wait(3600);

@@ -11,9 +11,9 @@ public static class FolderCheck
     /// <summary>Reads them from the disk, and as a start would. Blocking.</summary>
     /// <param name="folder">The daemon's own folder.</param>
     /// <param name="home">Has its identity.</param>
-    /// <param name="read">Reads its configuration.</param>
+    /// <param name="read">Reads its configuration, and tells whether that still names this daemon.</param>
     /// <param name="findings">Gets what is wrong.</param>
-    public static void Run(string folder, DaemonHome home, Action read, FileFindings findings)
+    public static void Run(string folder, DaemonHome home, Func<bool> read, FileFindings findings)
     {
         foreach (
             string path in (string[])
@@ -36,8 +36,7 @@ public static class FolderCheck
         {
             try
             {
-                read();
-                return null;
+                return read() ? null : "it names another daemon or cluster";
             }
             catch (OperatorException error)
             {

@@ -19,6 +19,7 @@ internal sealed class StoreScrubOrders(MonitorContext context, OsdRequests reque
             monitors.Request();
         }
 
+        monitors.Tick(); // proofs follow the verdicts of all who are no longer pending
         var result = new PgScrubReply { Instructed = { monitors.Pending } };
         OsdId[] osds =
         [

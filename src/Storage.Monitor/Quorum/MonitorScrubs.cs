@@ -27,24 +27,25 @@ internal sealed class MonitorScrubs(
         select $"mon.{monitor.Name}";
 
     /// <summary>The name of a monitor whose files are damaged; null if none is known.</summary>
-    public string? Damaged =>
+    private string? Damaged =>
         roster.Monitors.FirstOrDefault(one => bulletins.Of(one.Id)?.Scrubs?.Damage.Length > 0)?.Name;
 
     /// <summary>Asks all monitors for a new check.</summary>
     public void Request() => bulletins.Scrubs = bulletins.Scrubs with { Wanted = HighestWanted() + 1 };
 
-    /// <summary>Begins a check that is due.</summary>
+    /// <summary>Begins a check that is due, and gives the leader the newest verdicts.</summary>
     public void Tick()
     {
         long wanted = HighestWanted();
         bulletins.Scrubs = bulletins.Scrubs with { Wanted = wanted };
-        context.Leader.Statistics.DamagedMonitor = Damaged;
         _beganAt ??= context.Loop.Now; // the start has read it all
         if (!_isUnderWay && (bulletins.Scrubs.Done < wanted || context.Loop.Now - _beganAt >= s_interval))
         {
             (_isUnderWay, _beganAt) = (true, context.Loop.Now);
             disk.Check(findings => OnChecked(findings, wanted));
         }
+
+        context.Leader.Statistics.DamagedMonitor = Damaged;
     }
 
     private long HighestWanted() =>

@@ -279,7 +279,7 @@ public sealed class FileRaftStorage : IRaftStorage
         }
         catch (RaftStorageCorruptException damage)
         {
-            return damage.Message;
+            return $"{Path.GetFileName(damage.File)}: offset {damage.Offset}: {damage.Reason}";
         }
     }
 

@@ -31,7 +31,11 @@ public sealed class RaftStorageCorruptException : Exception
     {
         File = file;
         Offset = offset;
+        Reason = reason;
     }
+
+    /// <summary>What is wrong.</summary>
+    public string? Reason { get; }
 
     /// <summary>The damaged file's path.</summary>
     public string? File { get; }
