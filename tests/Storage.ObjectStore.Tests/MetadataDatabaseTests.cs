@@ -30,7 +30,7 @@ public sealed class MetadataDatabaseTests : IDisposable
                 "max_manifest_file_size=262144",
                 "max_manifest_space_amp_pct=500",
                 "stats_dump_period_sec=0",
-                "write_buffer_size=268435456",
+                "write_buffer_size=8388608",
                 "compression=kNoCompression",
                 "disable_auto_compactions=true",
                 "level0_file_num_compaction_trigger=8",

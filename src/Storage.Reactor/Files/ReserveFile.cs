@@ -51,6 +51,11 @@ public sealed partial class ReserveFile(string folder, long mostBytes)
     /// <exception cref="IOException">The file system refuses.</exception>
     public void MakeRoom(long neededBytes, long keptBytes = 0)
     {
+        if (Bytes <= keptBytes)
+        {
+            return;
+        }
+
         var drive = new DriveInfo(folder);
         long free = Math.Max(
             drive.AvailableFreeSpace,
