@@ -94,6 +94,7 @@ public sealed class ExemptionTests
                 ThinkTime = TimeSpan.FromSeconds(3),
             },
             Exemption.MemberReplaced or Exemption.ReceiptOfReplacedDisk => Scenario.Load("disks"),
+            Exemption.WriteLeftInDoubt => Scenario.Load("late"),
             Exemption.HeadersOfDeadCommand => Plan("clones"),
             Exemption.SickBeforeMarks => Plan("sick", At(1, FaultKind.HungDisk, [0, 0, 0, 0], 40)) with
             {

@@ -7,6 +7,7 @@ using Storage.Messaging;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Histories;
 using Storage.Simulation.Processes;
+using Storage.Simulation.Tracing;
 using Storage.Simulation.Workloads;
 
 namespace Storage.Simulation.Clusters;
@@ -216,7 +217,8 @@ internal sealed class ClientNode : SimulatedNode
         bool isForgotten =
             _history.Entries.Count(other => other.CompletedOrder > call.InvokedOrder && other.Call.IsWrite)
             > Cluster.Scenario.DuplicateEntries;
-        if (!isLate && !isForgotten && !Cluster.Damaged.Any(damaged => damaged.Name == call.ObjectName))
+        bool isDamaged = Cluster.Damaged.Any(damaged => damaged.Name == call.ObjectName);
+        if (!Cluster.Coverage.Exempts(Exemption.WriteLeftInDoubt, isLate || isForgotten || isDamaged))
         {
             _failed(new InvalidOperationException($"{Name} was left in doubt without need: {call.ObjectName} {call}"));
         }
