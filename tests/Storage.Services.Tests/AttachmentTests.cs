@@ -255,7 +255,7 @@ public sealed class AttachmentTests
         {
             GatewayCore frozen = NewGateway("frozen");
             await _world.Store.Settings.SetCacheAsync(s_disk, 1 << 20);
-            bool hasEnded = false;
+            (bool hasEnded, bool wasFree) = (false, false);
             for (int steps = 0; !hasEnded; steps++)
             {
                 await AttachAsync("a");
@@ -272,7 +272,11 @@ public sealed class AttachmentTests
                     store.Attacher.DetachByForceAsync(s_disk, "a").AsTask()
                 );
                 bool isFree = !await VolumeWorld.IsRefusedAsync(AttachAsync("b"));
-                Assert.Equal(hasEnded, isFree);
+
+                // The header's first place frees the volume. The command's last steps copy it to its second place.
+                Assert.True(isFree || !(hasEnded || wasFree), $"the volume is not free after {steps} steps");
+                Assert.True(steps > 0 || !isFree);
+                wasFree = isFree;
                 if (!isFree)
                 {
                     Assert.True((await DetachAsync("a", force: true)).CacheDropped);

@@ -212,13 +212,13 @@ public sealed class ScheduleTests
                 await NextRunAsync();
             }
 
-            Assert.Equal(4, (await _world.Volumes.SnapshotsAsync("disk")).Count());
+            Assert.Equal(4, (await _world.Volumes.SnapshotsAsync("disk")).Count);
             Assert.Contains("this machine's clock is 40d", (await GetAsync()).Error, StringComparison.Ordinal);
             Assert.Empty((await OverdueAsync()).Missed);
 
             machine.Ahead = TimeSpan.Zero;
             Assert.False((await NextRunAsync()).HasError);
-            Assert.Equal(2, (await _world.Volumes.SnapshotsAsync("disk")).Count());
+            Assert.Equal(2, (await _world.Volumes.SnapshotsAsync("disk")).Count);
         });
 
     [Fact]

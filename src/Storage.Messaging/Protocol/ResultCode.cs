@@ -52,8 +52,8 @@ public enum ResultCode
     /// <summary>Unknown step (EOPNOTSUPP).</summary>
     NotSupported = -95,
 
-    /// <summary>The write may or may not have been carried out (ETIMEDOUT). This client was cut off for so long that its
-    /// tier was removed, or its PG has forgotten it. Or its object became unreadable before all members had it. Or
+    /// <summary>The write may or may not have been carried out (ETIMEDOUT). This client was cut off for so long that
+    /// its tier was removed, or its PG has forgotten it. Or its object became unreadable before all members had it. Or
     /// another client has the same id.</summary>
     InDoubt = -110,
 }

@@ -214,7 +214,11 @@ internal sealed class KeptRecord(Pool pool, string name)
         throw KeepsChanging();
     }
 
-    private async ValueTask<bool> CopyAsync(RecordPlace first, RecordPlace second, CancellationToken cancellation)
+    private static async ValueTask<bool> CopyAsync(
+        RecordPlace first,
+        RecordPlace second,
+        CancellationToken cancellation
+    )
     {
         if (second.State is null)
         {

@@ -125,7 +125,9 @@ internal sealed partial class GarbageCollector(
         }
 
         var orphans = new OrphanedData(index);
-        await TryAsync("the data of lost keys", cancellation, async () => removed += await orphans.CollectAsync(data, cancellation));
+        await TryAsync("the data of lost keys", cancellation, async () =>
+            removed += await orphans.CollectAsync(data, cancellation)
+        );
         return removed;
 
         List<string> Named(string prefix) =>
