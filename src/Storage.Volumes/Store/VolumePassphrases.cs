@@ -1,5 +1,7 @@
 using Storage.Block;
+using Storage.Client;
 using Storage.Luks;
+using Storage.Messaging;
 
 namespace Storage.Volumes;
 
@@ -64,7 +66,15 @@ public sealed class VolumePassphrases(VolumeStore store)
             await store.SavedKeys.RestoreAsync(volume, cancellation); // the slots that stay may exist only in the copy
             await store.SavedKeys.WithdrawAsync(volume, cancellation);
             await LuksContainers.ChangeContainerAsync(volume, writes, CancellationToken.None);
-            await store.SavedKeys.SaveAsync(volume, CancellationToken.None);
+            try
+            {
+                await store.SavedKeys.SaveAsync(volume, CancellationToken.None);
+            }
+            catch (ObjectOperationException e) when (e.Result == ResultCode.Blocklisted)
+            {
+                // The change is made. Whoever has taken the lock since saves the slots, or a gateway does.
+            }
+
             return (change.Added is null ? null : writes.Header.Slots.Except(header.Slots).Single(), removed);
         }
         finally
