@@ -112,6 +112,44 @@ public sealed class LostWriteTests
     }
 
     [Fact]
+    public void TheShortLogOfAShardThatWasFilledBesideTheMembersWaitsForThem()
+    {
+        _cluster = new OsdCluster(4, layout: StripeLayout.Parse("2+2"), configure: options =>
+            options with
+            {
+                LargestLag = 0,
+            }
+        );
+        _cluster.WaitClean();
+        _members = [.. _cluster.Monitor.Map.Locate(_cluster.Group).Acting.Select(osd => osd.Value)];
+        int filled = _members[3];
+        _cluster.Crash(filled);
+        Assert.Equal(ResultCode.Ok, _cluster.Write(Name, s_old));
+
+        // Without a monitor, the shard does not become a member when it is complete.
+        _cluster.Monitor.ChangeNow(change => change.Flags = ClusterFlags.NoBackfill);
+        _cluster.Start(filled);
+        _cluster.RunFor(5);
+        _cluster.Network.Block($"host{_members[0]}", "mon");
+        _cluster.Monitor.ChangeNow(change => change.Flags = ClusterFlags.None);
+        _cluster.RunUntil(() => _cluster.Daemon(filled).ViewOf(_cluster.Group)!.Info.IsComplete, "it is filled");
+        _cluster.RunFor(1);
+        Assert.DoesNotContain(new OsdId(filled), _cluster.Monitor.Map.Locate(_cluster.Group).Acting);
+        _cluster.Disk(filled).KeepPast();
+        ulong before = _cluster.Disk(filled).Transactions;
+        Assert.Equal(ResultCode.Ok, _cluster.Write(Name, s_new));
+        Array.ForEach(_members, _cluster.Crash);
+        _cluster.Network.HealAll();
+        _cluster.Disk(filled).GoBackTo(before);
+
+        MarkDown(_members[1..3]);
+        Array.ForEach([_members[0], filled], _cluster.Start);
+        _cluster.RunFor(20);
+
+        StartAndAssertKept(_members[1..3]);
+    }
+
+    [Fact]
     public void TheOnlyCopyServesOlderDataOnlyAfterAnOperatorHasAgreed()
     {
         WriteAndCutPower("1");

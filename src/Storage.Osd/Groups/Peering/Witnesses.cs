@@ -73,12 +73,14 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
         }
 
         AreSure &= absent.Count == 0 || witnesses.Exists(witness => witness.Credit == Credit.Running);
-        if (witnesses.Count == 0)
+        if (witnesses.Count == 0 && longer == 0)
         {
             return [];
         }
 
-        (OsdId best, Credit highest) = witnesses.MaxBy(witness => witness.Credit);
+        // If all present members have more, the short log is that of a shard which was being filled beside them.
+        (OsdId best, Credit highest) =
+            witnesses.Count > 0 ? witnesses.MaxBy(witness => witness.Credit) : (state.Self, Credit.Restarted);
         bool mayHaveMore = absent.Count > 0 && longer + absent.Count >= state.DataShards;
         string writes = $"writes of interval {interval.First}..{interval.Last}";
         double seconds = host.Options.WitnessPatience.TotalSeconds;
