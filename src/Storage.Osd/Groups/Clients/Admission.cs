@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Storage.Cluster;
 using Storage.Messaging;
 
@@ -45,9 +46,9 @@ internal sealed class Admission(
         ?? LeaseIsHeld()
         ?? RowsAreFree(operation)
         // Whether this copy can vouch for the operation and its object. No other tier could tell what was done here.
-        ?? IsNewOrKnown(operation)
+        ?? (operation.MayRepeat ? IsNewOrKnown(operation) : null)
         ?? CopyIsTrusted(operation)
-        ?? lostLog.Judge(operation, report)
+        ?? (state.History.LostLog.IsOpen ? lostLog.Judge(operation, report) : null)
         ?? LiesInThisTier(operation, report);
 
     /// <summary>Whether a member that is not the primary may answer a read, once it has a share of the lease and the
@@ -74,13 +75,16 @@ internal sealed class Admission(
         && lease.IsHeld
         && !state.Log.TryFindOperation(operation.Id, out _);
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Verdict? BelongsHere(ClientOperation operation) =>
         state.Holds(operation.Object.Hash) ? null : Verdict.Rerouted;
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Verdict.Refuse? IsNotFenced(ClientOperation operation) =>
         state.IsFenced(operation) ? new Verdict.Refuse(ResultCode.Blocklisted) : null;
 
     // Another primary may have answered a later sending meanwhile, so that this one must have no effect any more.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Verdict? WasSentToThisPrimary(ClientOperation operation) =>
         operation.MapEpoch < PrimarySince ? Verdict.Dropped : null;
 
@@ -112,6 +116,7 @@ internal sealed class Admission(
     // A PG with k shards reads. Only the reads that a client has sent behind its own write wait with that write.
     // Volumes never rely on that order, and one client serves all guests of a gateway: the renewal of a lock would keep
     // them all from the header, and one guest's write would keep them from its snapshots.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Verdict? GroupServes(ClientOperation operation, IWaitingLine line) =>
         state.CanWrite
         || (
@@ -193,7 +198,7 @@ internal sealed class Admission(
 
     // Where clients do not say which writes must run only once, that holds for all but those under a lock.
     private bool MayHaveRun(ClientOperation operation) =>
-        operation is { MayRepeat: true, IsWrite: true }
+        operation.IsWrite
         && (
             operation.FirstSentBy != Epoch.None
             || (
@@ -210,7 +215,7 @@ internal sealed class Admission(
             return Await(used);
         }
 
-        if (!recoveries.Operations.ContainsKey(used) && faults.MarkIfBlamed(used))
+        if (faults.IsSuspected(used) && !recoveries.Operations.ContainsKey(used) && faults.MarkIfBlamed(used))
         {
             findings.ShareSoon();
             return Await(used);
@@ -220,6 +225,7 @@ internal sealed class Admission(
     }
 
     // SalvageReads has judged the tier of an object that is missing here.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Verdict? LiesInThisTier(ClientOperation operation, MoverReport report) =>
         state.Pool.Tiering is null || state.Missing.ContainsKey(operation.Object)
             ? null

@@ -57,7 +57,8 @@ internal sealed class OperationQueue(
         }
     }
 
-    public Queue<ClientOperation>? WaitingFor(ObjectId id) => _forObject.GetValueOrDefault(id);
+    public Queue<ClientOperation>? WaitingFor(ObjectId id) =>
+        _forObject.Count > 0 && _forObject.TryGetValue(id, out Queue<ClientOperation>? queue) ? queue : null;
 
     public bool HasEarlierForGroup(ClientOperation operation) =>
         _forActive.Any(earlier =>

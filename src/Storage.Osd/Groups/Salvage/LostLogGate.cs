@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.ObjectStore;
 
@@ -32,24 +33,25 @@ internal sealed class LostLogGate(
 
     private LostLog Loss => state.History.LostLog;
 
-    /// <summary>Whether the primary is to carry an operation out now.</summary>
+    /// <summary>Whether the primary is to carry an operation out now, while the loss is open.</summary>
     /// <param name="operation">The operation.</param>
     /// <param name="report">Of the mover for which it has just waited.</param>
     /// <returns>Null if so.</returns>
     public Verdict? Judge(ClientOperation operation, MoverReport report)
     {
+        Invariant.Holds(Loss.IsOpen);
         ObjectId id = operation.Object;
-        if (Loss.IsOpen && IsOlderOfS3(id))
+        if (IsOlderOfS3(id))
         {
             return (operation.IsWrite || operation.IsMover) && TryChange(id, _marks.MarkOlder) ? null : s_error;
         }
 
-        if (Loss.IsOpen && _marks.IsVouched(id) && store.VersionOf(id).Epoch < Loss.Before)
+        if (_marks.IsVouched(id) && store.VersionOf(id).Epoch < Loss.Before)
         {
             return TryChange(id, _marks.StopVouching) ? null : s_error;
         }
 
-        if (!Loss.IsOpen || !_marks.AreKeptFor(id) || IsKnown(operation))
+        if (!_marks.AreKeptFor(id) || IsKnown(operation))
         {
             return null;
         }
