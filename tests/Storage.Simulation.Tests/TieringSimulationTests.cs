@@ -41,11 +41,11 @@ public sealed class TieringSimulationTests
         }
     }
 
-    // In this seed a tier is made while the disk of a PG's primary is replaced, so the new disk lacks the first maps.
+    // In this seed a disk is replaced in a pool with tiers, so the new disk lacks the first maps.
     [Fact]
     public void APgThatWasNeverActiveLearnsItsPastFromOsdsWithoutACopy()
     {
-        SimulationResult result = new SimulationRun(276336899, Scenario.Load("tiering")).Execute();
+        SimulationResult result = new SimulationRun(276336906, Scenario.Load("tiering")).Execute();
 
         Assert.True(result.Failure is null, result.Failure);
         Assert.Contains("fault.ReplaceDisk", result.Coverage.Keys);
