@@ -292,6 +292,14 @@ public sealed class DiagnosisTests
     }
 
     [Fact]
+    public void ObjectsThatLackWritesAreNotCalledUnreadable()
+    {
+        _edit = group => group.Group == new PgId(1, 0) ? group with { OutdatedObjects = 2 } : group;
+
+        Assert.EndsWith("; some data in pool vms is out of date", Look().Headline, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void DamageIsOnlyThatOfTheVolumesThatASearchHasNamed()
     {
         _edit = group => group.Group == new PgId(1, 0) ? group with { LostObjects = 2 } : group;

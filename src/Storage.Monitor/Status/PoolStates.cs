@@ -59,6 +59,14 @@ internal sealed class PoolStates
     /// <summary>Every PG, with how it serves. Damage and quotas do not count here.</summary>
     public (PgView View, DataState State)[] Groups { get; }
 
+    /// <summary>Whether a pool has objects that lack acknowledged writes, and none that cannot be read.</summary>
+    public bool IsOnlyOutdated(long pool) =>
+        _damaged.Contains(pool)
+        && !Groups.Any(group =>
+            OwnerOf(group.View) == pool
+            && group.View.Report is { LostObjects: > 0 } or { UnfoundObjects: > 0 } or { LostLog.IsOpen: true }
+        );
+
     /// <summary>The pools that have bytes which cannot be read.</summary>
     public IReadOnlySet<long> Damaged => _damaged;
 

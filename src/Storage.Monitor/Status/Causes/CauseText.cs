@@ -4,7 +4,7 @@ using Storage.Cluster;
 namespace Storage.Monitor.Status;
 
 /// <summary>The words in which causes tell of times, and of those who suffer.</summary>
-internal sealed class CauseText(ClusterMap map, QuorumView quorum)
+internal sealed class CauseText(ClusterMap map, QuorumView quorum, PoolStates states)
 {
     private const int MostNamed = 3;
 
@@ -40,7 +40,10 @@ internal sealed class CauseText(ClusterMap map, QuorumView quorum)
             .. Tell(DataState.Unavailable, hit => $"reads and writes to {Users(hit)} wait"),
             .. Tell(DataState.ReadOnly, hit => $"writes to {Users(hit)} wait"),
             .. Tell(DataState.Full, hit => $"writes to {Users(hit)} fail if they need new space"),
-            .. Tell(DataState.Damaged, hit => $"some data in {Names(hit)} cannot be read"),
+            .. Tell(DataState.Damaged, hit =>
+                $"some data in {Names(hit)} "
+                + (hit.All(pool => states.IsOnlyOutdated(pool.Id)) ? "is out of date" : "cannot be read")
+            ),
         ];
         return string.Join(
             "; ",

@@ -31,13 +31,12 @@ public sealed record Diagnosis(string Headline, IReadOnlyList<Cause> Causes, IRe
         }
 
         ClusterMap map = state.Map!.WithoutTrash;
-        var text = new CauseText(map, quorum);
+        var states = new PoolStates(map, statistics, views, policy.FullRatio);
+        var text = new CauseText(map, quorum, states);
         var places = new DaemonPlaces(map, state, statistics, quorum, now);
         var findings = new Findings(raised, places);
         List<Cause> found = new DaemonCauses(map, statistics, places, findings, text).Find();
-        new CauseFinder(map, new PoolStates(map, statistics, views, policy.FullRatio), findings, found).Complete(
-            quorum.UnixMilliseconds
-        );
+        new CauseFinder(map, states, findings, found).Complete(quorum.UnixMilliseconds);
         found.ForEach(cause => cause.Effect = text.Effect(cause.Pools));
         found.FindAll(Stops).ForEach(cause => cause.NextStep += text.WayToWrite(cause.Pools));
 
