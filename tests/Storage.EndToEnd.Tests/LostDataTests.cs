@@ -79,10 +79,9 @@ public sealed class LostDataTests(ClusterFixture shared)
         }
 
         await cluster.OkAsync("prove", "volume", "demo", "--now");
-        Assert.Contains(
-            "copies:  data is lost",
-            (await cluster.StorageAsync("status")).Output,
-            StringComparison.Ordinal
+        Assert.Matches(
+            @"copies:  not verified: .*\d+ pgs, data is lost",
+            (await cluster.StorageAsync("status")).Output
         );
 
         await disk.WriteAsync(At, data[At..(At + Block)]);

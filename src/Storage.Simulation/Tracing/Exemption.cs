@@ -35,8 +35,8 @@ public enum Exemption
     /// <summary>A volume cannot be read while some copy is damaged.</summary>
     UnreadableBesideDamage,
 
-    /// <summary>A write ends without an outcome, because its object is damaged, or because its tier or its PG's record of
-    /// it has gone while its client was cut off.</summary>
+    /// <summary>A write ends without an outcome, because its object is damaged, or because its tier or its PG's record
+    /// of it has gone while its client was cut off.</summary>
     WriteLeftInDoubt,
 
     /// <summary>A command has taken so long that it was fenced as dead.</summary>

@@ -3,7 +3,8 @@ using Storage.Cluster;
 namespace Storage.Osd;
 
 /// <summary>Limits the repairs that clients' reads set off in a PG. If the same copy is found damaged again and again,
-/// repairs do not hold on its disk. Reads then go past that disk's damage for a while, and leave it to scrubs.</summary>
+/// repairs do not hold on its disk. Reads then go past that disk's damage for a while, and leave it to scrubs.
+/// </summary>
 /// <param name="host">For time.</param>
 internal sealed class RepairLimit(IGroupEnvironment host)
 {

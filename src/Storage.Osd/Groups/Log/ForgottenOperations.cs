@@ -7,11 +7,11 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>
-/// What a PG still knows of the writes whose ids have left its log: the highest sequence of each client. A write that is
-/// sent again and lies above that was never carried out. Any other one may have been, and must not run a second time.
+/// What a PG still knows of the writes whose ids have left its log: the highest sequence of each client. A write that
+/// is sent again and lies above that was never carried out. Any other one may have been, and must not run again.
 /// </summary>
 /// <remarks>The clients whose writes are the oldest make room for new ones. Of those only an epoch stays: none of their
-/// writes was sent by a later map. No clock takes part, so the answer also holds for a client that was frozen.</remarks>
+/// writes was sent by a later map. No clock takes part, so the answer also holds for a frozen client.</remarks>
 internal sealed class ForgottenOperations
 {
     /// <summary>How many clients are told apart.</summary>
