@@ -158,6 +158,26 @@ public sealed class HealthTests
     }
 
     [Theory]
+    [InlineData(0, 0, 1u)]
+    [InlineData(1, 0, 0u)]
+    [InlineData(0, 1, 0u)]
+    public void EqualCopiesThatHaveLostSomethingAreNotVerified(int lost, int outdated, uint verified)
+    {
+        Report("active+clean");
+        PgView view = _core.Leader.Statistics.Views(_core.Map, _core.Now, TimeSpan.FromMinutes(1)).First();
+        PgStatistics report = view.Report! with
+        {
+            Proof = view.Report.Proof with { State = ProofState.Verified },
+            LostObjects = lost,
+            OutdatedObjects = outdated,
+        };
+
+        ProofSummary sum = Proofs.Sum([view with { Report = report }], _core.Leader.Statistics, BucketHealth.None);
+
+        Assert.Equal(verified, (uint)sum.VerifiedPgs);
+    }
+
+    [Theory]
     [InlineData("active+remapped+backfilling", "copies are being moved")]
     [InlineData("active+degraded+backfilling", "copies are missing")]
     public void CopiesThatOnlyMoveAreNotCalledMissing(string state, string text)

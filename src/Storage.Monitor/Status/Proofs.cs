@@ -29,7 +29,7 @@ internal static class Proofs
         {
             Proof proof = Of(view, statistics);
             if (
-                view.Report is { LostObjects: > 0 } or { LostLog.IsOpen: true }
+                view.Report is { LostObjects: > 0 } or { OutdatedObjects: > 0 } or { LostLog.IsOpen: true }
                 || (ofBuckets.Count > 0 && ofBuckets.Contains(view.Group.ToString()))
             )
             {
