@@ -71,6 +71,26 @@ public sealed class SecondPlaceTests
         });
 
     [Fact]
+    public void ClonesThatCameAndWentAreKnownAfterTheirParentsHeaderWasLost() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await Store.CreateSnapshotAsync(Name("disk@s"));
+            await Task.WhenAll(
+                ((string[])["a", "b", "c"]).Select(name => Store.Clones.CloneAsync(Name("disk@s"), Name(name)).AsTask())
+            );
+            await Store.Clones.CloneAsync(Name("disk@s"), Name("d"));
+            await Store.RemoveAsync(Name("b"));
+
+            await LoseAsync([(await Store.GetAsync(s_disk)).HeaderObject]);
+
+            Assert.Equal(
+                ["a", "c", "d"],
+                (await Store.Clones.ListClonesAsync(s_disk)).Select(entry => entry.Clone!.Name).Order()
+            );
+        });
+
+    [Fact]
     public void ANameIsNotGivenAwayWhileTheDirectoryIsLost() =>
         _world.Run(async () =>
         {

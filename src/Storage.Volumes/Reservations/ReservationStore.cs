@@ -59,7 +59,20 @@ public sealed class ReservationStore(VolumeStore store)
         ReservationState before,
         ReservationState after,
         ulong lockOwner
-    ) => TryReplaceAsync(volume, ReservationRecord.Encode(before), ReservationRecord.Encode(after), lockOwner, default);
+    )
+    {
+        // Some hosts reserve the whole unit around each of their commands. That ends with their connection, which does
+        // not outlive a lost header, so it need not wait for the header's second place.
+        bool isPassing = after with { Revision = before.Revision, UnitHolder = before.UnitHolder } == before;
+        return TryReplaceAsync(
+            isPassing ? SecondPlaceClient.Behind(store.Client) : store.Client,
+            volume,
+            ReservationRecord.Encode(before),
+            ReservationRecord.Encode(after),
+            lockOwner,
+            default
+        );
+    }
 
     private async ValueTask ClearHeaderAsync(VolumeInfo volume, CancellationToken cancellation)
     {
@@ -73,7 +86,7 @@ public sealed class ReservationStore(VolumeStore store)
                 return;
             }
 
-            if (await TryReplaceAsync(volume, before, after, lockOwner: 0, cancellation))
+            if (await TryReplaceAsync(store.Client, volume, before, after, lockOwner: 0, cancellation))
             {
                 await store.Openers.AnnounceChangeAsync(volume, cancellation);
                 return;
@@ -95,6 +108,7 @@ public sealed class ReservationStore(VolumeStore store)
     }
 
     private async ValueTask<bool> TryReplaceAsync(
+        IObjectClient client,
         VolumeInfo volume,
         byte[] before,
         byte[] after,
@@ -107,7 +121,7 @@ public sealed class ReservationStore(VolumeStore store)
             .Add(OperationCode.AssertExists)
             .AddAttribute(OperationCode.CompareAttribute, ReservationRecord.Attribute, before)
             .AddAttribute(OperationCode.SetAttribute, ReservationRecord.Attribute, after);
-        using OperationResult result = await store.Client.ExecuteAsync(
+        using OperationResult result = await client.ExecuteAsync(
             volume.PoolId,
             volume.HeaderObject,
             operation,

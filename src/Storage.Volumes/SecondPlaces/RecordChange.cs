@@ -35,6 +35,8 @@ internal sealed class RecordChange
         UnsavedEntriesAttribute,
     ];
 
+    private bool _changesAttributes;
+
     /// <summary>Looks through an operation's steps.</summary>
     public RecordChange(ObjectOperation operation)
     {
@@ -52,6 +54,13 @@ internal sealed class RecordChange
 
     /// <summary>The second place's omap has to follow.</summary>
     public bool ChangesEntries { get; private set; }
+
+    /// <summary>It only enters or forgets clones at their parent. Each such entry stands for itself, and counts only
+    /// once it is acknowledged. So it is copied alone, however many clones there are.</summary>
+    public bool ChangesOnlyClones =>
+        !_changesAttributes
+        && Keys is { Count: > 0 } keys
+        && keys.All(key => key.StartsWith(VolumeClone.AllKeys, StringComparison.Ordinal));
 
     /// <summary>It makes the object if that is missing and its guards allow it.</summary>
     public bool MayCreate { get; private set; }
@@ -81,7 +90,8 @@ internal sealed class RecordChange
         switch (step.Code)
         {
             case OperationCode.SetAttribute or OperationCode.RemoveAttribute:
-                IsKept |= KeepsAttribute(key);
+                _changesAttributes |= KeepsAttribute(key);
+                IsKept |= _changesAttributes;
                 break;
             case OperationCode.CompareOmap when KeepsKey(key):
                 Keys?.Add(key);

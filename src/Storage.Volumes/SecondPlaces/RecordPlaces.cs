@@ -104,7 +104,7 @@ internal sealed class RecordPlaces(
         }
     }
 
-    /// <summary>Brings some keys of a table's second place up to the first, all in one step.</summary>
+    /// <summary>Brings some keys of the second place up to the first, all in one step.</summary>
     /// <param name="keys">The keys.</param>
     /// <param name="mayReadAll">The identity may build a second place that is missing.</param>
     /// <returns>The first place's voucher; null if it has none, and nothing was copied.</returns>
@@ -125,7 +125,7 @@ internal sealed class RecordPlaces(
                 return source.Voucher;
             }
 
-            var write = new ObjectOperation();
+            ObjectOperation write = IsHeader ? new ObjectOperation().Add(OperationCode.AssertExists) : new();
             foreach (string key in changed)
             {
                 byte[]? before = target.Entries.GetValueOrDefault(key);

@@ -225,12 +225,17 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
             wrapped.AddAttribute(OperationCode.SetAttribute, SecondPlace.VouchedAttribute, newVoucher);
         }
 
-        if (isHeader && change.IsKept)
+        if (!isHeader || change.ChangesOnlyClones)
+        {
+            return wrapped;
+        }
+
+        if (change.IsKept)
         {
             wrapped.AddAttribute(OperationCode.SetAttribute, RecordChange.UnsavedAttribute, Draw());
         }
 
-        return isHeader && change.ChangesEntries
+        return change.ChangesEntries
             ? wrapped.AddAttribute(OperationCode.SetAttribute, RecordChange.UnsavedEntriesAttribute, [1])
             : wrapped;
     }
@@ -257,7 +262,7 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
         {
             // Of its namespace a tenant changes only a counter, and it may not list that key.
             now =
-                places.IsHeader || change.Keys is null
+                (places.IsHeader && !change.ChangesOnlyClones) || change.Keys is null
                     ? await places.SaveAsync(change.ChangesEntries)
                     : await places.SaveAsync(
                         [
@@ -265,7 +270,7 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
                                 !isTenant || !key.StartsWith(VolumeNamespace.Keys, StringComparison.Ordinal)
                             ),
                         ],
-                        mayReadAll: !isTenant
+                        mayReadAll: !isTenant || places.IsHeader
                     );
         }
         catch (ObjectOperationException e) when (e.Result == ResultCode.NotPermitted && isTenant)
