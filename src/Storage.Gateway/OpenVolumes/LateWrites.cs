@@ -43,7 +43,7 @@ internal sealed class LateWrites(OpenVolume open, VolumeGateway registry)
         }
     }
 
-    /// <summary>See <see cref="LockWaiters.AfterStall"/>. The hosts of targets and the clients of shares are protected
+    /// <summary>See <see cref="LockWaiters"/>. The hosts of targets and the clients of shares are protected
     /// by their lease.</summary>
     public void OnLockTakenAfterStall(long stallEnded, VolumeOpeners before)
     {

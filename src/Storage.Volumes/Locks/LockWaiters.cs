@@ -27,5 +27,13 @@ public static class LockWaiters
     /// It gets the timestamp at which that ended, and who was known to have the volume open before. The header is
     /// fresh then, and no write has begun.</summary>
     public static void AfterStall(VolumeLock exclusive, Action<long, VolumeOpeners> check) =>
-        exclusive.TakenAfterStall = check;
+        exclusive.TakenAfterStall = (stall, _) => check(stall.End, stall.Before);
+
+    /// <summary>The same, for a check that gets the start and the end of that time by the wall clock.</summary>
+    public static void AfterStall(VolumeLock exclusive, Action<DateTimeOffset, DateTimeOffset> check) =>
+        exclusive.TakenAfterStall = (stall, time) =>
+            check(
+                time.GetUtcNow() - time.GetElapsedTime(stall.Start),
+                time.GetUtcNow() - time.GetElapsedTime(stall.End)
+            );
 }

@@ -127,8 +127,8 @@ public sealed class VolumeLock
     /// <summary>Told the header's <see cref="VolumeInfo.Voucher"/> at each look of the owner.</summary>
     internal Action<ulong>? VoucherSeen { get; set; }
 
-    /// <summary>See <see cref="LockWaiters.AfterStall"/>.</summary>
-    internal Action<long, VolumeOpeners>? TakenAfterStall { get; set; }
+    /// <summary>Told of a stall, with the clock of its timestamps; see <see cref="LockWaiters"/>.</summary>
+    internal Action<Stall, TimeProvider>? TakenAfterStall { get; set; }
 
     /// <summary>When its gateway was frozen or cut off.</summary>
     internal StallWatch Stalls { get; }
@@ -253,12 +253,12 @@ public sealed class VolumeLock
                 {
                     if (hasStalled)
                     {
-                        Stalls.Note();
+                        Stalls.Note(_waitingSince);
                     }
 
                     if (Stalls.Take() is { } stall)
                     {
-                        TakenAfterStall?.Invoke(stall.End, stall.Before);
+                        TakenAfterStall?.Invoke(stall, _time);
                     }
 
                     Invariant.Holds(State == VolumeLockState.Waiting);
