@@ -241,7 +241,11 @@ public sealed class NbdTests(ClusterFixture cluster)
             await here.WriteAsync(0, third);
             (await Tool.RunAsync("kill", "-CONT", $"{other.Id}")).Expect();
             await Assert.ThrowsAnyAsync<IOException>(() => there.WriteAsync(0, first));
-            Assert.Equal(third, await there.ReadAsync(0, third.Length));
+
+            // Its connections may hold writes that were repeated elsewhere, so it has ended them.
+            await Assert.ThrowsAnyAsync<IOException>(() => there.ReadAsync(0, third.Length));
+            using NbdClient again = await NbdClient.ConnectAsync(port, volume);
+            Assert.Equal(third, await again.ReadAsync(0, third.Length));
             Assert.Equal(third, await here.ReadAsync(0, third.Length));
         }
         finally
