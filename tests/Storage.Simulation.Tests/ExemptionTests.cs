@@ -16,7 +16,8 @@ public sealed class ExemptionTests
 {
     private const ulong MostSeeds = 40;
 
-    // No plan of faults is known to bring these about. Long searches count them.
+    // ShareSimulationTests force the repetition at the next server. No plan of faults is known to bring the others
+    // about, and long searches count them.
     private static readonly Exemption[] s_rare =
     [
         Exemption.CopyTakenByUndoneRemoval,

@@ -59,8 +59,8 @@ public sealed class ScenarioFileSimulationTests
 
     [Theory]
     [Trait("Length", "long")]
-    [InlineData(11000712)] // a listing asks the directory, where only a copy that was arriving is damaged
-    [InlineData(11000531)] // a mover meets the damage after the clients have ended
+    [InlineData(11000548)]
+    [InlineData(11000776)]
     public void DamageBesideAMoveWaitsForTheOperatorAndStopsNobodyElse(ulong seed) =>
         Assert.Equal(1, RunOnTiers("destroyed-blocks", seed).Coverage["damage.outrun"]);
 
@@ -103,12 +103,12 @@ public sealed class ScenarioFileSimulationTests
     public void APgBetweenTwoLeasesStillHasItsObjects() =>
         Assert.Contains("osd.lease_missing", RunOnTiers("filling-disks", 276331158).Coverage.Keys);
 
-    // In this seed a link has lost packets, and the monitors' verdict is due 12 s after the network has healed.
+    // In this seed a link has lost packets, and the network heals before the monitors' verdict is due.
     [Fact]
     [Trait("Length", "long")]
     public void NoOsdIsSetAsideForAPastLossOfPackets()
     {
-        SimulationResult result = Run("sim-bad-cables", 926861959);
+        SimulationResult result = Run("sim-bad-cables", 926861994);
 
         Assert.Equal(1, result.Coverage["check.links_recover"]);
         Assert.DoesNotContain("mon.set_aside", result.Coverage.Keys);

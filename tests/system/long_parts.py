@@ -44,7 +44,7 @@ COSTLY: dict[str, int] = {
     "TenantPageTests.TenantsWorkWithTheirOwnThingsAndSeeNothingElse": 60,
     "VhostFuzzTests.AnyMessageIsAnsweredOrEndsOnlyItsConnection": 40,
     "VhostFuzzTests.RingsThatChangeWhileTheyAreReadNeverReachMemoryThatIsNotShared": 40,
-    "VolumeCommandPairTests.ACommandBesideAnyOtherIsDoneOrChangesNothing": 50,
+    "VolumeCommandPairTests.ACommandBesideAnyOtherIsDoneOrChangesNothing": 200,
     "VolumeModelTests.VolumesHoldWhatTheModelSaysThroughRacesAndKills": 200,
 }
 

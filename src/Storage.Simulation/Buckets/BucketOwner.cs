@@ -63,6 +63,9 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
             await client.ListAsync(bucket);
         }
 
+        await model.Vault.CheckAsync(link);
+        await RemoveAsync(link, Vault.Bucket);
+
         var loss = new GroupLoss(_client, _time, node.Cluster.Coverage);
         await loss.LoseGroupAsync(NewLink(), model, node.Cluster.NextRandom());
         foreach (string bucket in BucketModel.Buckets)
@@ -74,8 +77,6 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
             }
         }
 
-        await model.Vault.CheckAsync(link);
-        await RemoveAsync(link, Vault.Bucket);
         await CollectAsync();
         await Users.RemoveAsync(User, default);
 

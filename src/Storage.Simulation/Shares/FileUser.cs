@@ -107,6 +107,7 @@ internal sealed class FileUser(ClientNode node, ShareModel model, string name) :
         await RemoveAsync(file);
         await PauseAsync(Cluster.Scenario.ThinkTime * 3);
         await CompareAsync(open, content);
+        Cluster.Trace.Add(TraceKind.Complete, Name, Cluster.Loop.Now, "closes a removed file");
         try
         {
             await Mount.CloseAsync(open);
