@@ -149,7 +149,9 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
     // What a site had at some time is in a state, or in a snapshot that a resync has kept.
     private async Task ExpectKeptAsync(SimulatedSite site, DateTimeOffset time, GuestState state)
     {
-        if (site.Seen.FindLast(seen => seen.At < time).State is not { } had || state.Includes(had))
+        // A site's time may go back, as when it first learns the monitors' time. What it has seen after that is not
+        // earlier for being dated so.
+        if (site.Seen.TakeWhile(seen => seen.At < time).LastOrDefault().State is not { } had || state.Includes(had))
         {
             return;
         }
