@@ -15,12 +15,19 @@ public static class SecondPlace
 
     /// <summary>The name of an object's second place. The lowest bit of a name's hash parts PGs in every pool that has
     /// at least two, before and after any split, and in each tier. The two names differ in that bit.</summary>
-    public static string NameFor(string first)
+    public static string NameFor(string first) =>
+        Choose(first, number => string.Create(CultureInfo.InvariantCulture, $"{first}{Suffix}{number}"));
+
+    /// <summary>The first of some names whose hash differs from an object's in the lowest bit, which parts PGs at every
+    /// number of them from two on.</summary>
+    /// <param name="first">The object.</param>
+    /// <param name="candidate">Gives a name for each number from 0.</param>
+    public static string Choose(string first, Func<int, string> candidate)
     {
         uint hash = Placement.HashName(first);
         for (int number = 0; ; number++)
         {
-            string name = string.Create(CultureInfo.InvariantCulture, $"{first}{Suffix}{number}");
+            string name = candidate(number);
             if (((Placement.HashName(name) ^ hash) & 1) != 0)
             {
                 return name;

@@ -50,18 +50,10 @@ internal sealed class RecordPlace
 
     /// <summary>The name of a record's second place. The lowest bit of a name's hash is the lowest bit of its PG's
     /// number, however many PGs a pool has. So the two places lie in different PGs, also after splits.</summary>
-    internal static string SecondNameOf(string record)
-    {
-        uint hash = Placement.HashName(record);
-        for (int number = 0; ; number++)
-        {
-            string name = string.Create(CultureInfo.InvariantCulture, $"{BucketObjects.CopyPrefix}{number}.{record}");
-            if (((Placement.HashName(name) ^ hash) & 1) == 1)
-            {
-                return name;
-            }
-        }
-    }
+    internal static string SecondNameOf(string record) =>
+        SecondPlace.Choose(record, number =>
+            string.Create(CultureInfo.InvariantCulture, $"{BucketObjects.CopyPrefix}{number}.{record}")
+        );
 
     /// <summary>The record that an object is the second place of; for any other object, its own name.</summary>
     internal static string RecordOf(string name) =>
