@@ -20,6 +20,7 @@ internal sealed class GroupLane
     private ulong _primaryInstance;
     private Epoch _primaryUpFrom;
     private NodeAddress _primaryAddress;
+    private Epoch _fenceEnded;
 
     public PgId Group { get; set; }
 
@@ -135,7 +136,8 @@ internal sealed class GroupLane
         Shards = pool.Layout is { } layout ? hints.For(Group, layout, mapping.Acting) : null;
         _nearCopy = Shards is null ? near.ChooseCopy(map, mapping.Acting) : OsdId.None;
         _committed = same ? _committed : PgVersion.Zero;
-        Fate = same ? Fate : LaneFate.NewInterval;
+        Fate = same && map.EndedFences.Last == _fenceEnded ? Fate : LaneFate.NewInterval;
+        _fenceEnded = map.EndedFences.Last;
     }
 }
 
@@ -145,8 +147,8 @@ internal enum LaneFate
     /// <summary>Nothing.</summary>
     Same,
 
-    /// <summary>They are sent again: the members, the primary's process or the pool's tiers changed, and OSDs drop what
-    /// waited.</summary>
+    /// <summary>They are sent again: the members, the primary's process or the pool's tiers changed, or a fence has
+    /// ended, and OSDs drop what waited.</summary>
     NewInterval,
 
     /// <summary>pg_num changed, or the pool is back: their PGs are looked up anew.</summary>

@@ -45,7 +45,7 @@ public sealed partial class ObjectClient
 
             if (map is null || (full.Epoch > map.Epoch && !full.Contradicts(map.Stamp)))
             {
-                FollowAll(full, begins: true, skips: map is not null && full.Epoch > map.Epoch.Next);
+                Follow(map, full);
                 map = full;
             }
         }
@@ -67,9 +67,9 @@ public sealed partial class ObjectClient
 
             if (increment.Epoch == map.Epoch.Next && map.Lineage.Accepts(increment))
             {
-                bool begins = ReferenceEquals(map, _map);
-                map = ViewOf(map.Apply(increment));
-                FollowAll(map, begins, skips: false);
+                ClusterMap next = ViewOf(map.Apply(increment));
+                Follow(map, next);
+                map = next;
             }
         }
 
@@ -83,17 +83,25 @@ public sealed partial class ObjectClient
 
     private ClusterMap ViewOf(ClusterMap map) => _options.SeesTrash ? map : map.WithoutTrash;
 
-    private void FollowAll(ClusterMap map, bool begins, bool skips)
+    private void Follow(ClusterMap? before, ClusterMap map)
     {
         foreach (GroupLane lane in _lanes.Values)
         {
-            if (begins)
+            if (ReferenceEquals(before, _map))
             {
-                lane.BeginUpdate(skips);
+                lane.BeginUpdate(skips: before is not null && map.Epoch > before.Epoch.Next);
             }
 
             lane.Follow(map, _hints, _near);
         }
+
+        if (before is not null)
+        {
+            _owners.Follow(before, map);
+        }
+
+        // A later map of the same update may have ended that fence.
+        _fenced |= map.Blocklist.ContainsKey(_options.ClientId);
     }
 
     private void OnMapChanged(ClusterMap map)
@@ -135,7 +143,7 @@ public sealed partial class ObjectClient
             Reconsider(operation);
         }
 
-        if (map.Blocklist.ContainsKey(_options.ClientId))
+        if (_fenced)
         {
             Fence();
         }
@@ -156,7 +164,7 @@ public sealed partial class ObjectClient
             _routes.Adopt(operation, pool);
         }
 
-        switch (operation.Lane?.Fate)
+        switch (_owners.TryUse(operation.Context.LockOwner) ? operation.Lane?.Fate : null)
         {
             case LaneFate.Same:
                 if (operation.SentOn is { } sent && !ReferenceEquals(sent, operation.Lane.Session))
@@ -193,7 +201,7 @@ public sealed partial class ObjectClient
                 _refused.Enqueue((operation, operation.Sequence, ResultCode.NoSuchPool));
                 break;
             default:
-                // No PG yet, or its pool was split.
+                // No PG yet, or its pool was split; or it is to be refused.
                 if (operation.SentOn is not null)
                 {
                     MarkUnsent(operation);

@@ -225,11 +225,17 @@ public sealed partial class ObjectClient
 
     /// <summary>Finds the PG of an operation.</summary>
     /// <returns>False if there is no map yet, or none with the pool: then it is refused once a map is known to be the
-    /// newest. Also false while it waits in its object's route.</returns>
+    /// newest. Also false while it waits in its object's route, and if it is refused for its lock's owner.</returns>
     private bool Place(PendingOperation operation)
     {
         if (_map is null)
         {
+            return false;
+        }
+
+        if (!_owners.TryUse(operation.Context.LockOwner))
+        {
+            _refused.Enqueue((operation, operation.Sequence, ResultCode.Blocklisted));
             return false;
         }
 
@@ -357,6 +363,7 @@ public sealed partial class ObjectClient
         GroupLane lane = operation.Lane!;
         if (
             _map is null
+            || _fenced
             || lane.Held
             || lane.WaitFor > _map.Epoch
             || lane.Session is not { CanSend: true } session

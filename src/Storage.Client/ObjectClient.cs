@@ -30,6 +30,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     private readonly SortedDictionary<OsdId, OsdSession> _sessions = [];
     private readonly Queue<(PendingOperation Operation, ulong Sequence, ResultCode Result)> _refused = new();
     private readonly ObjectRoutes _routes = new();
+    private readonly FencedOwners _owners = new();
     private readonly List<MapWaiter> _mapWaiters = [];
     private readonly List<OsdSession> _scratchSessions = [];
     private readonly List<PgId> _scratchGroups = [];
@@ -339,7 +340,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
             return task;
         }
 
-        if (_fenced)
+        if (_fenced || !_owners.TryUse(operation.Context.LockOwner))
         {
             operation.Complete(OperationResult.Create(ResultCode.Blocklisted));
             return task;

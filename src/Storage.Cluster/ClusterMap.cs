@@ -45,6 +45,7 @@ public sealed class ClusterMap
             PgTemp = from.PgTemp;
             UpmapItems = from.UpmapItems;
             Blocklist = from.Blocklist;
+            EndedFences = from.EndedFences;
             Configuration = from.Configuration;
             Security = from.Security;
             Lineage = from.Lineage;
@@ -105,6 +106,9 @@ public sealed class ClusterMap
     /// <summary>Clients and owners of locks that are fenced. Entries end by the clock that the monitors keep in common:
     /// milliseconds since 1970 UTC as they counted them, whatever their machines' clocks said since.</summary>
     public ImmutableDictionary<ulong, Fence> Blocklist { get; private init; } = ImmutableDictionary<ulong, Fence>.Empty;
+
+    /// <summary>What is remembered of the entries that have left <see cref="Blocklist"/>.</summary>
+    public EndedFences EndedFences { get; private init; }
 
     /// <summary>Settings that operators changed.</summary>
     public ImmutableSortedDictionary<string, string> Configuration { get; private init; } =
@@ -503,6 +507,10 @@ public sealed class ClusterMap
             PgTemp = temp,
             UpmapItems = upmap,
             Blocklist = Blocklist.SetItems(increment.Blocklisted).RemoveRange(increment.Unblocklisted),
+            EndedFences = EndedFences.After(
+                Level >= FormatLevel.EndedFences ? increment.Unblocklisted.Count(Blocklist.ContainsKey) : 0,
+                increment.Epoch
+            ),
             Configuration = Configuration
                 .SetItems(
                     increment
@@ -590,6 +598,12 @@ public sealed class ClusterMap
             Lineage.Encode(writer);
         }
 
+        if (form >= FormatLevel.EndedFences)
+        {
+            writer.WriteUInt32(EndedFences.Last.Value);
+            writer.WriteUInt32(EndedFences.Count);
+        }
+
         return writer.ToArray();
     }
 
@@ -645,6 +659,8 @@ public sealed class ClusterMap
 
         ClusterSecurity security = ClusterSecurity.None.Apply(form >= FormatLevel.Identities ? reader.ReadBytes() : []);
         MapLineage lineage = form >= FormatLevel.SickDisks ? MapLineage.Decode(ref reader) : MapLineage.None;
+        EndedFences ended =
+            form >= FormatLevel.EndedFences ? new(new Epoch(reader.ReadUInt32()), reader.ReadUInt32()) : default;
         MapCodec.ExpectEnd(in reader, form);
 
         return new ClusterMap(null, osds, pools, crush)
@@ -662,6 +678,7 @@ public sealed class ClusterMap
             PgTemp = temp.ToImmutableDictionary(),
             UpmapItems = upmap.ToImmutableDictionary(),
             Blocklist = blocklist.ToImmutable(),
+            EndedFences = ended,
             Configuration = configuration.ToImmutable(),
         };
     }

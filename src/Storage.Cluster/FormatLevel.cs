@@ -210,6 +210,10 @@ public static class FormatLevel
     /// <summary>Monitors tell each other and a cloned daemon whom they refuse; older daemons would hang up.</summary>
     public const byte RefusedDaemons = NamedLosses;
 
+    /// <summary>The map counts the fences that have ended, and clients send their operations again at each end. Older
+    /// daemons could not read that map.</summary>
+    public const byte EndedFences = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

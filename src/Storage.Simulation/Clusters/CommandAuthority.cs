@@ -74,10 +74,14 @@ internal sealed class CommandAuthority(SimulatedCluster cluster) : IVolumeAuthor
     public async ValueTask<Epoch> FenceAsync(ulong lockOwner, CancellationToken cancellation)
     {
         cluster.Coverage.Count("volume.owner_fenced");
+
+        // A machine may be paused for longer than a fence lasts. Older clients rely on the fence alone.
+        bool isShort = !cluster.Upgrade.Happens && lockOwner % 3 == 0;
+        cluster.Coverage.Count(isShort ? "volume.fence_short" : "volume.fence_long");
         var request = new BlocklistAddRequest
         {
             ClientId = $"client.{lockOwner:x}",
-            DurationSeconds = 30 * 86_400,
+            DurationSeconds = isShort ? 1u : 30 * 86_400,
             Kind = BlocklistKind.LockOwner,
         };
         return new Epoch((await cluster.CommandAsync("BlocklistAdd", request, ChangeReply.Parser)).Epoch);

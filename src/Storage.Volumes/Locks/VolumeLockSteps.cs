@@ -68,7 +68,8 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
             }
         }
 
-        using OperationResult result = await ExecuteAsync(operation, cancellation);
+        ulong taker = after is not null && after.Owner != before?.Owner ? after.Owner : 0;
+        using OperationResult result = await ExecuteAsync(operation, cancellation, taker);
         return Succeeded(result, "change");
     }
 
@@ -100,7 +101,7 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
 
         // A job may take the lock several times under one number.
         VolumeHead.Stamp(operation, client.Map, unchecked(head.CommandStamp + mine.Owner) | 1);
-        using OperationResult result = await ExecuteAsync(Put(operation, stay), cancellation);
+        using OperationResult result = await ExecuteAsync(Put(operation, stay), cancellation, mine.Owner);
         return Succeeded(result, "take");
     }
 
@@ -238,12 +239,17 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
             .Add(OperationCode.AssertExists)
             .AddAttribute(OperationCode.CompareAttribute, VolumeLockRecord.Attribute, before?.Encode() ?? []);
 
-    private ValueTask<OperationResult> ExecuteAsync(ObjectOperation operation, CancellationToken cancellation) =>
+    // A lock is taken in its new owner's name, so that the client doubts that owner if it sleeps through a fence.
+    private ValueTask<OperationResult> ExecuteAsync(
+        ObjectOperation operation,
+        CancellationToken cancellation,
+        ulong taker = 0
+    ) =>
         client.ExecuteAsync(
             volume.PoolId,
             volume.HeaderObject,
             operation,
-            new OperationContext(EvenIfFull: true) { IsRepeatable = true },
+            new OperationContext(EvenIfFull: true, LockOwner: Job is null ? taker : 0) { IsRepeatable = true },
             cancellation
         );
 

@@ -37,6 +37,7 @@ internal sealed class Admission(
         // Whether it is for this PG and this primary at all.
         BelongsHere(operation)
         ?? IsNotFenced(operation)
+        ?? KnowsEndedFences(operation)
         ?? WasSentToThisPrimary(operation)
         // Whether it is its turn. That comes first also while clients are paused, so that they keep their order.
         ?? IsNext(operation, line)
@@ -82,6 +83,13 @@ internal sealed class Admission(
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Verdict.Refuse? IsNotFenced(ClientOperation operation) =>
         state.IsFenced(operation) ? new Verdict.Refuse(ResultCode.Blocklisted) : null;
+
+    // Its sender may have slept through its own fence. An older client would not keep its order when it sends again.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private Verdict? KnowsEndedFences(ClientOperation operation) =>
+        operation.MapEpoch < state.Map.EndedFences.Last && operation.Connection.Peer.Level >= FormatLevel.EndedFences
+            ? Verdict.Dropped
+            : null;
 
     // Another primary may have answered a later sending meanwhile, so that this one must have no effect any more.
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
