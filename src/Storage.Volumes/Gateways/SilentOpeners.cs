@@ -63,12 +63,16 @@ internal sealed class SilentOpeners(VolumeGateway gateway, Volume volume)
             _late.Remove(gone);
         }
 
-        foreach (VolumeOpener other in _hasNewClient ? _others : [])
-        {
-            Doubt(other);
-        }
-
+        bool hasDoubts = _hasNewClient && _others.Length > 0;
         _hasNewClient = false;
+        if (hasDoubts)
+        {
+            Array.ForEach(_others, Doubt);
+            if (volume.Lock is { Lease: null } exclusive)
+            {
+                exclusive.Retake(); // the client may have been here before it went to the other gateway
+            }
+        }
     }
 
     /// <summary>Marks the openers that are silent, and says whether the lock may be taken.</summary>

@@ -55,6 +55,7 @@ public sealed class VolumeLock
     private GatewayWatch? _lives;
     private long _livesSeen;
     private bool _looksAtOnce;
+    private bool _retakes;
     private long _taken;
     private bool _hasFenced; // an owner, in this wait
 
@@ -178,6 +179,16 @@ public sealed class VolumeLock
         }
     }
 
+    /// <summary>Gives it up if it is held, so that the next write waits for <see cref="Others"/> again.</summary>
+    internal void Retake()
+    {
+        if (State == VolumeLockState.Held)
+        {
+            _retakes = true;
+            Look();
+        }
+    }
+
     /// <inheritdoc cref="LockPins.KeepThroughAsync"/>
     [Experimental(NoPromise.Id)]
     public ValueTask<ResultCode> KeepThroughAsync(Func<ValueTask<ResultCode>> request) =>
@@ -263,7 +274,7 @@ public sealed class VolumeLock
 
                     Invariant.Holds(State == VolumeLockState.Waiting);
                     Invariant.Holds(_record?.Owner == Owner);
-                    _mustYield = false;
+                    (_mustYield, _retakes) = (false, false);
                     (_confirmed, _taken) = (began, _time.GetTimestamp());
                     State = VolumeLockState.Held;
                     Tenure++;
@@ -455,13 +466,14 @@ public sealed class VolumeLock
                     Tell(ResultCode.Ok, null);
                 }
 
-                if (head.IsWanted && Lease?.IsKept != true && renewed == renews && State == VolumeLockState.Held)
+                bool goes = head.IsWanted || _retakes;
+                if (goes && Lease?.IsKept != true && renewed == renews && State == VolumeLockState.Held)
                 {
                     _contended = _time.GetTimestamp();
                     Lease?.OnStepEnded(began);
                     if (Pins.TryYield(isLeaseIdle: Lease?.TryYield() != false))
                     {
-                        _mustYield = true;
+                        _mustYield = head.IsWanted;
                         return;
                     }
                 }

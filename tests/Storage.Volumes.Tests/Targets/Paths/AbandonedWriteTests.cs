@@ -49,6 +49,41 @@ public sealed class AbandonedWriteTests
         });
     }
 
+    // The second gateway need not take the lock, which is when it would look at the first one.
+    [Theory]
+    [InlineData(0.7)]
+    [InlineData(3)]
+    [InlineData(8)]
+    public void It_does_not_land_either_if_the_guest_returns_to_the_gateway_that_still_holds_the_lock(double seconds)
+    {
+        var world = new TargetWorld();
+        world.Run(async () =>
+        {
+            VolumeName disk = world.NameOf("disk");
+            await TestDisks.CreateAsync(world, "plain");
+            VolumeSession halfOpen = await world.B.OpenPlainAsync(disk);
+            await halfOpen.FillAsync(0, 9);
+            VolumeSession first = await world.A.OpenPlainAsync(disk);
+            await world.WaitAsync(3);
+            world.Pause(world.A);
+            Task back = ReturnAsync();
+
+            await world.WaitAsync(seconds);
+            world.Thaw(world.A);
+            await first.FillAsync(0, 1);
+            await back;
+
+            Assert.Equal(2, await halfOpen.ValueAtAsync(0));
+
+            async Task ReturnAsync()
+            {
+                using VolumeSession second = await world.B.OpenPlainAsync(disk);
+                Assert.Equal(ResultCode.Ok, await second.FillAsync(0, 1));
+                Assert.Equal(ResultCode.Ok, await second.FillAsync(0, 2));
+            }
+        });
+    }
+
     [Fact]
     public void A_writer_whose_header_was_lost_and_restored_is_told_to_connect_again()
     {
