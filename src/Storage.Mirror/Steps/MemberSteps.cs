@@ -6,6 +6,8 @@ namespace Storage.Mirror;
 /// <summary>Which volumes belong to a mirror at this site.</summary>
 internal static class MemberSteps
 {
+    private const int MembersAtOnce = 16;
+
     /// <summary>The members that exist and bear the mirror's mark.</summary>
     public static async Task<List<VolumeInfo>> ReadMembersAsync(this MirrorTurn turn)
     {
@@ -19,6 +21,16 @@ internal static class MemberSteps
         }
 
         return found;
+    }
+
+    /// <summary>Works on several members at a time: a change of a header is several synced writes, one after the other.
+    /// </summary>
+    public static async Task WithEachMemberAsync(this MirrorTurn turn, Func<VolumeInfo, Task> work)
+    {
+        foreach (VolumeInfo[] some in (await turn.ReadMembersAsync()).Chunk(MembersAtOnce))
+        {
+            await Task.WhenAll(some.Select(work));
+        }
     }
 
     /// <summary>Takes in the primary's volume, or those that its group has now.</summary>

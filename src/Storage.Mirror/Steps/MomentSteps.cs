@@ -109,7 +109,7 @@ internal static class MomentSteps
             return;
         }
 
-        foreach (VolumeInfo member in await turn.ReadMembersAsync())
+        await turn.WithEachMemberAsync(async member =>
         {
             foreach (string name in member.Snapshots.All.Select(one => one.Name).Where(member.Mirror.Owns))
             {
@@ -127,8 +127,7 @@ internal static class MomentSteps
                     await turn.RemoveUnlessReadAsync(member.Name with { Snapshot = name });
                 }
             }
-        }
-
+        });
         await turn.SaveAsync(record with { IsUntidy = false, Diverged = null });
     }
 

@@ -44,14 +44,13 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
             }
         }
 
-        foreach (VolumeInfo copy in await turn.ReadMembersAsync())
+        await turn.WithEachMemberAsync(async copy =>
         {
             if (copy.Snapshots.Find(target.Name) is not { State: SnapshotState.Ready })
             {
                 await turn.Volumes.CreateSnapshotAsync(copy.Name with { Snapshot = target.Name }, turn.Cancellation);
             }
-        }
-
+        });
         await (turn.Record.IsGroup ? turn.GroupAsync(target) : Task.CompletedTask);
         await turn.SaveAsync(
             turn.Record with
@@ -120,14 +119,19 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
         {
             await writes.EndAsync();
             writes.ThrowIfFailed();
+            Transfer reached = at.Offset < part.Size ? at : at with { Part = at.Part + 1, Offset = 0 };
+            if (turn.Record.Transfer is not { } known || (known.Part, known.Offset) != (reached.Part, reached.Offset))
+            {
+                await turn.SaveAsync(
+                    turn.Record with
+                    {
+                        Transfer = reached,
+                        Cost = _bytes > 0 ? Cost : turn.Record.Cost,
+                    }
+                );
+            }
+
             saved = turn.Site.Time.GetTimestamp();
-            await turn.SaveAsync(
-                turn.Record with
-                {
-                    Transfer = at.Offset < part.Size ? at : at with { Part = at.Part + 1, Offset = 0 },
-                    Cost = _bytes > 0 ? Cost : turn.Record.Cost,
-                }
-            );
         }
     }
 
