@@ -24,7 +24,7 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
 
     private readonly HashSet<(OsdId Osd, int Strikes)> _setAside = [];
     private readonly HashSet<(OsdId Osd, int Strikes)> _leftOut = [];
-    private readonly Dictionary<PgId, Epoch> _lastClean = [];
+    private readonly Dictionary<PgId, int> _wholeReports = [];
     private Dictionary<string, TimeSpan> _wrongSince = [];
     private MonitorDaemon? _leader;
 
@@ -91,6 +91,24 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
         }
     }
 
+    /// <summary>An OSD reports to the monitors. A PG that is whole just then may be so only between two checks, and
+    /// what is wrong with it afterwards is new.</summary>
+    public void OnReporting(OsdNode osd)
+    {
+        foreach (PgId group in osd.Map is { } map ? cluster.Groups.In(map) : [])
+        {
+            if (osd.Map!.Locate(group).Primary == osd.Id && IsWhole(osd, group))
+            {
+                _wholeReports[group] = _wholeReports.GetValueOrDefault(group) + 1;
+            }
+        }
+    }
+
+    private static bool IsWhole(OsdNode primary, PgId group) =>
+        primary.StateOf(group)?.Text.Split('+') is { } words
+        && words.Contains("active")
+        && !words.Any(word => word is "degraded" or "undersized" or "inconsistent");
+
     // Before the upgrade is finished, the mark of a disk that fails calls it slow.
     private bool HasHadErrors(OsdId osd) => cluster.Osds[osd.Value].HasHadDiskErrors;
 
@@ -134,24 +152,16 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
         foreach (PgId group in cluster.Groups.In(map))
         {
             OsdId primary = map.Locate(group).Primary;
-            string[] words = (primary.IsSome ? cluster.Osds[primary.Value].StateOf(group)?.Text.Split('+') : null)
-                ?? [];
-            if (!words.Contains("active") || words.Any(word => word is "degraded" or "undersized" or "inconsistent"))
+            if (!primary.IsSome || !IsWhole(cluster.Osds[primary.Value], group))
             {
+                int reports = _wholeReports.GetValueOrDefault(group);
                 yield return (
-                    $"pg {group}, last clean in epoch {LastCleanOf(group)}, has not served with all its copies",
+                    $"pg {group}, whole in {reports} earlier reports, has not served with all its copies",
                     s_groupVerdict
                 );
             }
         }
     }
-
-    // A PG may have been clean between two looks, and then what is wrong with it now is new.
-    private Epoch LastCleanOf(PgId group) =>
-        _lastClean[group] = cluster
-            .Osds.Select(osd => osd.FindGroup(group)?.History.LastEpochClean ?? default)
-            .Append(_lastClean.GetValueOrDefault(group))
-            .Max();
 
     private void CheckSickDisk(ClusterMap map, OsdNode osd, TimeSpan lasted)
     {

@@ -166,6 +166,11 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
             cluster.Receipts.OnPushReply(node.Id, body);
         }
 
+        if (type == MessageType.OsdStatistics)
+        {
+            cluster.Health.OnReporting(node);
+        }
+
         _promises.OnSending(peer, type, body);
 
         if (type != MessageType.OperationReply)

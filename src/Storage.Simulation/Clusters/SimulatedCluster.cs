@@ -68,6 +68,7 @@ internal sealed class SimulatedCluster
         Downs = new DownWatch(this);
         Tolerance = new FaultTolerance(this);
         Receipts = new ReceiptWatch(this);
+        Health = new HealthWatch(this);
         _workWatch = new WorkWatch(this);
         _trimWatch = new TrimWatch(this);
         _tierWatch = scenario.Tiers.Count > 0 ? new TierWatch(this) : null;
@@ -180,6 +181,9 @@ internal sealed class SimulatedCluster
     public FaultTolerance Tolerance { get; }
 
     public ReceiptWatch Receipts { get; }
+
+    /// <summary>Holds what health says against the truth.</summary>
+    public HealthWatch Health { get; }
 
     /// <summary>The clients that run.</summary>
     public Dictionary<SimulatedNode, Client.ObjectClient> ObjectClients { get; } = [];

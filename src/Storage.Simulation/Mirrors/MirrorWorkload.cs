@@ -11,14 +11,14 @@ namespace Storage.Simulation.Mirrors;
 
 /// <summary>Two operators who do not talk to each other promote, demote and resync one group. A site may show only a
 /// state that the guest was in; without force, only the latest; and what it gives up stays in a snapshot.</summary>
-internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
+internal sealed class MirrorWorkload(ClientNode node, SiteDates dates, Action<Exception> failed)
     : Workload(node.Loop!, node.Cluster.NextRandom())
 {
     private const string Group = SimulatedCluster.PoolName + "/guest";
 
     private static readonly VolumeName s_latecomer = new(SimulatedCluster.PoolName, "latecomer");
 
-    private readonly SimulatedSite[] _sites = [new(node, 0, failed), new(node, 1, failed)];
+    private readonly SimulatedSite[] _sites = [new(node, 0, dates, failed), new(node, 1, dates, failed)];
     private readonly MirroredGuest _guest = new();
     private bool _usesForce;
     private bool _hasGrown;
@@ -120,7 +120,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
         for (int left = Draws.Next(8); left > 0; left--)
         {
             state = await _guest.ChangeAsync(site.Steady.Volumes, state, Draws);
-            site.Seen.Add((NowAt(site), state));
+            site.Seen.Add((dates.Read(), state));
         }
     }
 
@@ -136,22 +136,14 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
             "nobody used force, and both sites are primary"
         );
         await ExpectKeptAsync(site, DateTimeOffset.MaxValue, state);
-        site.Seen.Add((NowAt(site), state));
+        site.Seen.Add((dates.Read(), state));
         return state;
     }
-
-    private DateTimeOffset NowAt(SimulatedSite site) => WithoutSteps(site.Steady.Time.GetUtcNow());
-
-    // Clocks are stepped by whole days, and a run is far shorter. So the model can order dates by when they were read.
-    private DateTimeOffset WithoutSteps(DateTimeOffset time) =>
-        time.AddDays(Math.Round((node.Cluster.Loop.TimeProvider.GetUtcNow() - time).TotalDays));
 
     // What a site had at some time is in a state, or in a snapshot that a resync has kept.
     private async Task ExpectKeptAsync(SimulatedSite site, DateTimeOffset time, GuestState state)
     {
-        // A site's time may go back, as when it first learns the monitors' time. What it has seen after that is not
-        // earlier for being dated so.
-        if (site.Seen.TakeWhile(seen => seen.At < time).LastOrDefault().State is not { } had || state.Includes(had))
+        if (site.Seen.LastOrDefault(seen => seen.At < time).State is not { } had || state.Includes(had))
         {
             return;
         }
@@ -181,7 +173,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
 
     private async Task PromoteAsync(SimulatedSite site, bool force)
     {
-        DateTimeOffset began = NowAt(site);
+        DateTimeOffset began = dates.Read();
         Moment? shown = null;
         if (
             await site.TryAsync(force ? "promote_forced" : "promote", async admin =>
@@ -190,7 +182,11 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
         )
         {
             GuestState state = await LookAsync(site);
-            await ExpectKeptAsync(_sites.Single(taker => taker.Fsid == shown!.Site), WithoutSteps(shown!.Taken), state);
+            await ExpectKeptAsync(
+                _sites.Single(taker => taker.Fsid == shown!.Site),
+                dates.WithoutSteps(shown!.Taken),
+                state
+            );
             await (force ? Task.CompletedTask : ExpectKeptAsync(site.Other, began, state));
         }
     }
@@ -218,7 +214,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
         await InsistAsync(away, "resync", admin => admin.ResyncAsync(Group));
         await WriteAsync(home);
         await UntilAsync("the copy catches up", async () =>
-            (await RecordOfAsync(away))!.Newest is { } newest && WithoutSteps(newest.Taken) > home.Seen[^1].At
+            (await RecordOfAsync(away))!.Newest is { } newest && dates.WithoutSteps(newest.Taken) > home.Seen[^1].At
         );
         await InsistAsync(away, "disable", admin => admin.DisableAsync(Group, force: true));
         GuestState copy = await _guest.ReadAsync(away.Steady.Volumes);

@@ -10,7 +10,7 @@ namespace Storage.Simulation.Mirrors;
 
 /// <summary>One of two sites: processes that die after any step, and its link to the other, which is slow, breaks, and
 /// damages what it carries.</summary>
-internal sealed class SimulatedSite(ClientNode node, int number, Action<Exception> failed) : IPeerLink
+internal sealed class SimulatedSite(ClientNode node, int number, SiteDates dates, Action<Exception> failed) : IPeerLink
 {
     private static readonly VolumeLockTimes s_times = new()
     {
@@ -153,7 +153,7 @@ internal sealed class SimulatedSite(ClientNode node, int number, Action<Exceptio
     private DyingCommand NewLife(int mostSteps) =>
         new(
             node.Cluster,
-            new SiteClient(node.Client!, Name, () => !IsCalm && mostSteps > 0 && _random.Next(50) == 0),
+            new SiteClient(node.Client!, Name, dates, () => !IsCalm && mostSteps > 0 && _random.Next(50) == 0),
             IsCalm || mostSteps == 0 ? int.MaxValue : _random.Next(mostSteps)
         );
 

@@ -6,7 +6,8 @@ namespace Storage.Simulation.Mirrors;
 
 /// <summary>Makes one simulated cluster look like two: each site has its own names of volumes and its own records, and
 /// so reaches nothing of the other.</summary>
-internal sealed class SiteClient(IObjectClient client, string site, Func<bool> failsWrite) : ForwardingClient(client)
+internal sealed class SiteClient(IObjectClient client, string site, SiteDates dates, Func<bool> failsWrite)
+    : ForwardingClient(client)
 {
     public static IReadOnlyList<string> OwnObjects { get; } =
     [VolumeObjects.Directory, SecondPlace.NameFor(VolumeObjects.Directory), "mirrors"];
@@ -17,8 +18,10 @@ internal sealed class SiteClient(IObjectClient client, string site, Func<bool> f
         ObjectOperation operation,
         OperationContext context,
         CancellationToken cancellation = default
-    ) =>
-        operation.DataLength > 0 && failsWrite()
+    )
+    {
+        dates.Read(); // a moment is dated just before an operation
+        return operation.DataLength > 0 && failsWrite()
             ? ValueTask.FromException<OperationResult>(
                 new Wire.MalformedDataException("one write fails, and the process lives on")
             )
@@ -29,4 +32,5 @@ internal sealed class SiteClient(IObjectClient client, string site, Func<bool> f
                 context,
                 cancellation
             );
+    }
 }

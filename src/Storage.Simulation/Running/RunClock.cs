@@ -14,7 +14,6 @@ internal sealed class RunClock(SimulatedCluster cluster, History history, GroupF
 {
     private readonly QuietWatch? _quietWatch = cluster.Osds.Length > 0 ? new QuietWatch(cluster, history) : null;
     private readonly ProgressWatch _progressWatch = new(cluster, history);
-    private readonly HealthWatch _healthWatch = new(cluster);
     private TimeSpan _watchesDue;
     private Exception? _broken;
 
@@ -79,7 +78,7 @@ internal sealed class RunClock(SimulatedCluster cluster, History history, GroupF
             _watchesDue = cluster.Loop.Now + FaultTolerance.Interval;
             cluster.Tolerance.Update();
             _progressWatch.Check();
-            _healthWatch.Check();
+            cluster.Health.Check();
         }
 
         if (_broken is not null)

@@ -365,7 +365,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
 
         var node = new ClientNode(cluster, cluster.Scenario.Clients + 3, history, clock.OnBroken, isIdle: true);
         node.Start();
-        var workload = new MirrorWorkload(node, clock.OnBroken);
+        var workload = new MirrorWorkload(node, new SiteDates(node), clock.OnBroken);
         node.Loop!.Run(_ => workload.Start(clock.OnBroken), null);
         return workload;
     }

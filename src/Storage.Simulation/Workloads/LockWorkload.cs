@@ -99,10 +99,9 @@ internal sealed class LockWorkload(
             await VolumeWorkload.RemoveAsync(_store, GuestWorkload.Volume);
         }
 
-        for (int i = 0; i < cluster.Scenario.Groupers; i++)
-        {
-            await GroupWorkload.RemoveAsync(_store, i);
-        }
+        await Task.WhenAll(
+            Enumerable.Range(0, cluster.Scenario.Groupers).Select(member => GroupWorkload.RemoveAsync(_store, member))
+        );
     }
 
     protected override async Task LaneAsync()
