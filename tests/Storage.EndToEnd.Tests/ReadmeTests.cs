@@ -35,7 +35,7 @@ public sealed partial class ReadmeTests(ClusterFixture shared)
         var environment = new Dictionary<string, string>
         {
             ["STORAGE_CLUSTER"] = cluster.Data,
-            ["PATH"] = $"{shared.Root}/cluster:{Environment.GetEnvironmentVariable("PATH")}",
+            ["PATH"] = $"{shared.Root}/cluster/path:{Environment.GetEnvironmentVariable("PATH")}",
             ["AWS_EC2_METADATA_DISABLED"] = "true",
         };
 
