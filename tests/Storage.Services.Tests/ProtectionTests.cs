@@ -213,6 +213,26 @@ public sealed class ProtectionTests : IDisposable
         });
 
     [Fact]
+    public void ATargetOutlivesTheLossOfItsObject() =>
+        Run(async () =>
+        {
+            await ScheduleAsync(Caller.Self);
+            BackupTargetTable.Entry target = (await new BackupTargetTable(Store).FindAsync("store", default))!;
+
+            using Client.OperationResult lost = await _world.Volumes.Cluster.Client.ExecuteAsync(
+                target.Pool,
+                OperatorObjects.Targets,
+                new Messaging.ObjectOperation().Add(Messaging.OperationCode.Remove),
+                default,
+                default
+            );
+
+            Assert.True(lost.IsOk);
+            Assert.Equal(target.Value, (await new BackupTargetTable(Store).FindAsync("store", default))?.Value);
+            Assert.Empty(await SurveyAsync());
+        });
+
+    [Fact]
     public void AScheduleWhoseTargetIsGoneIsReportedBeforeItsNextRun() =>
         Run(async () =>
         {
@@ -329,6 +349,7 @@ public sealed class ProtectionTests : IDisposable
                     Caller.Self,
                     default
                 );
+                await counted.Protection.SurveyAsync(default); // missing tables are looked for once in each epoch
                 operations = 0;
                 Assert.Empty(await counted.Protection.SurveyAsync(default));
                 costs[Math.Min(i, 1)] = operations;

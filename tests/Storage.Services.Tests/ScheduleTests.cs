@@ -63,6 +63,31 @@ public sealed class ScheduleTests
         });
 
     [Fact]
+    public void SchedulesOutliveTheLossOfTheirObjectAndRemovedOnesStayRemoved() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await CreateAsync(Request());
+            await CreateAsync(new(Request()) { Schedule = "gone" });
+            await Schedules.RemoveAsync(new() { Schedule = "pool/gone" }, Caller.Self, default);
+
+            var loss = new ObjectOperation().Add(OperationCode.Remove);
+            using OperationResult lost = await _world.Volumes.Cluster.Client.ExecuteAsync(
+                Pool.Id,
+                OperatorObjects.Schedules,
+                loss
+            );
+
+            Assert.Equal(ResultCode.Ok, lost.Result);
+            await using var gateway = _world.Start();
+            await NextRunAsync();
+            ListSchedulesReply listed = await Schedules.ListAsync(new(), Caller.Self, default);
+            Assert.Equal("pool/often", Assert.Single(listed.Schedules).Name);
+            Cover cover = Assert.Single(await new CoverTable(_world.Store, Pool.Id).ListAsync(default));
+            Assert.EndsWith("often", cover.Record.Source, StringComparison.Ordinal);
+        });
+
+    [Fact]
     public void AScheduleFollowsItsVolumePausesInTheTrashAndEndsWithIt() =>
         _world.Run(async () =>
         {

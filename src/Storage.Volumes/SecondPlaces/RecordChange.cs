@@ -16,8 +16,8 @@ internal sealed class RecordChange
     /// <summary>Beside <see cref="UnsavedAttribute"/>: the omap has changed too.</summary>
     public const string UnsavedEntriesAttribute = "unsaved_entries";
 
-    // More keys than these are not copied one by one.
-    private const int MostKeys = 32;
+    /// <summary>More keys than these are not copied one by one.</summary>
+    public const int MostKeys = 32;
 
     private static readonly HashSet<string> s_passing =
     [
@@ -59,6 +59,7 @@ internal sealed class RecordChange
     /// once it is acknowledged. So it is copied alone, however many clones there are.</summary>
     public bool ChangesOnlyClones =>
         !_changesAttributes
+        && RemovedPrefix is null
         && Keys is { Count: > 0 } keys
         && keys.All(key => key.StartsWith(VolumeClone.AllKeys, StringComparison.Ordinal));
 
@@ -73,6 +74,9 @@ internal sealed class RecordChange
 
     /// <summary>The kept keys that it changes or compares; null if it may change any.</summary>
     public SortedSet<string>? Keys { get; private set; } = new(StringComparer.Ordinal);
+
+    /// <summary>Beside <see cref="Keys"/>, it removes all keys that begin so; null for none.</summary>
+    public byte[]? RemovedPrefix { get; private set; }
 
     public static bool KeepsAttribute(string name) => !s_passing.Contains(name);
 
@@ -98,6 +102,13 @@ internal sealed class RecordChange
                 break;
             case OperationCode.SetOmap or OperationCode.RemoveOmap or OperationCode.AddToOmap when KeepsKey(key):
                 Keys?.Add(key);
+                IsKept = ChangesEntries = true;
+                break;
+            case OperationCode.RemoveOmapRange
+                when RemovedPrefix is null
+                    && step.Value is [.. var start, byte.MaxValue]
+                    && start.SequenceEqual(step.Key):
+                RemovedPrefix = step.Key.ToArray();
                 IsKept = ChangesEntries = true;
                 break;
             case OperationCode.RemoveOmapRange or OperationCode.ClearOmap:

@@ -37,6 +37,22 @@ internal sealed class RecordPlaces(
     public async ValueTask<bool> IsSecondVouchedAsync() =>
         (await RecordContent.ReadAsync(client, pool, Second, [], cancellation)).Voucher is not null;
 
+    /// <summary>The second place's keys that have a prefix; null if they are more than so many.</summary>
+    public async ValueTask<IEnumerable<string>?> ListSecondAsync(byte[] prefix, int most)
+    {
+        var list = new ObjectOperation().Add(OperationCode.ListOmap, length: most, value: prefix);
+        using OperationResult result = await client.ExecuteAsync(pool, Second, list, cancellation);
+        if (result.Result == ResultCode.NotFound)
+        {
+            return [];
+        }
+
+        result.ThrowIfFailed($"read {Second}");
+        return result.OmapOf(0) is { More: false } page
+            ? page.Entries.Select(entry => Encoding.Latin1.GetString(entry.Key))
+            : null;
+    }
+
     /// <summary>Makes both places whole and equal, whichever was lost. A record without a second place gets one.
     /// </summary>
     /// <param name="withEntries">As for <see cref="SaveAsync(bool)"/>.</param>

@@ -9,7 +9,7 @@ using Storage.Wire;
 namespace Storage.Volumes;
 
 /// <summary>
-/// Keeps volumes' headers, a pool's directory and its targets in two PGs, unseen by the code that uses them. Each
+/// Keeps volumes' headers and a pool's <see cref="TablesIn"/> in two PGs, unseen by the code that uses them. Each
 /// operation on such a record begins with a step that reads its <see cref="SecondPlace.VouchedAttribute"/>. If that is
 /// missing, the record is restored from its second place first, so a loss is never taken for absence. A change is
 /// answered when both places have it. Open volumes send their data past this class.
@@ -38,7 +38,12 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
 
     /// <summary>The records that each pool has beside its volumes' headers.</summary>
     public static string[] TablesIn(ClusterMap map) =>
-        [VolumeObjects.Directory, OperatorObjects.NameIn(map, OperatorObjects.BlockTargets)];
+        [
+            VolumeObjects.Directory,
+            OperatorObjects.NameIn(map, OperatorObjects.BlockTargets),
+            OperatorObjects.NameIn(map, OperatorObjects.Schedules),
+            OperatorObjects.NameIn(map, OperatorObjects.Targets),
+        ];
 
     /// <inheritdoc/>
     public override ValueTask<OperationResult> ExecuteAsync(
@@ -115,10 +120,7 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
         && (
             VolumeObjects.TryParseHeader(name, out _)
             || name == VolumeObjects.Directory
-            || (
-                name.StartsWith(OperatorObjects.BlockTargets, StringComparison.Ordinal)
-                && name == OperatorObjects.NameIn(Map!, OperatorObjects.BlockTargets)
-            )
+            || (OperatorObjects.Contains(name) && TablesIn(Map!).Contains(name))
         );
 
     private RecordPlaces PlacesOf(long pool, string record, CancellationToken cancellation) =>
@@ -261,17 +263,18 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
         try
         {
             // Of its namespace a tenant changes only a counter, and it may not list that key.
-            now =
-                (places.IsHeader && !change.ChangesOnlyClones) || change.Keys is null
-                    ? await places.SaveAsync(change.ChangesEntries)
-                    : await places.SaveAsync(
-                        [
-                            .. change.Keys.Where(key =>
-                                !isTenant || !key.StartsWith(VolumeNamespace.Keys, StringComparison.Ordinal)
-                            ),
-                        ],
-                        mayReadAll: !isTenant || places.IsHeader
-                    );
+            IEnumerable<string>? keys =
+                places.IsHeader && !change.ChangesOnlyClones ? null : await KeysOfAsync(change, places);
+            now = keys is null
+                ? await places.SaveAsync(change.ChangesEntries)
+                : await places.SaveAsync(
+                    [
+                        .. keys.Where(key =>
+                            !isTenant || !key.StartsWith(VolumeNamespace.Keys, StringComparison.Ordinal)
+                        ),
+                    ],
+                    mayReadAll: !isTenant || places.IsHeader
+                );
         }
         catch (ObjectOperationException e) when (e.Result == ResultCode.NotPermitted && isTenant)
         {
@@ -288,6 +291,13 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
             throw new ObjectOperationException(ResultCode.InDoubt, "the record's PG was lost during the change");
         }
     }
+
+    // Null if they are too many to be copied one by one.
+    private static async ValueTask<IEnumerable<string>?> KeysOfAsync(RecordChange change, RecordPlaces places) =>
+        change.Keys is null || change.RemovedPrefix is null ? change.Keys
+        : await places.ListSecondAsync(change.RemovedPrefix, RecordChange.MostKeys) is { } removed
+            ? change.Keys.Union(removed)
+        : null;
 
     private void Remember(Call call, Epoch epoch)
     {
