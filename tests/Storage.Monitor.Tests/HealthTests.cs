@@ -206,6 +206,17 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void WhoAsksToStopAnOsdWithDamagedFilesIsWarned()
+    {
+        BringAbout("OSD_STORE_DAMAGED");
+        string Ask(int osd) =>
+            OsdSafety.WarnOfDamage(new(true, "yes", [], []), _core.Leader.Statistics, [new OsdId(osd)]).Summary;
+
+        Assert.Equal("yes", Ask(0));
+        Assert.StartsWith("yes; but osd.1 may not start again", Ask(1), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void PgsThatStillServeReadsAreNotCalledInactive()
     {
         Report("peered+readonly+undersized+degraded");

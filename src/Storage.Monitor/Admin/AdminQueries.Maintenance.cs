@@ -9,6 +9,9 @@ namespace Storage.Monitor.Admin;
 // May I? And what rules are there?
 internal sealed partial class AdminQueries
 {
+    private OsdVerdict JudgeStop(ClusterMap map, IEnumerable<PgView> views, IReadOnlyCollection<OsdId> osds) =>
+        OsdSafety.WarnOfDamage(OsdSafety.JudgeStop(map, views, osds), leader.Statistics, osds);
+
     private OsdSafetyReply Judge(
         OsdIdsRequest request,
         PgView[] views,

@@ -29,7 +29,7 @@ internal sealed partial class AdminQueries(
         verbs.Query<LogLastRequest>("LogLast", LogLast);
         verbs.Query<OsdTreeRequest>("OsdTree", _ => OsdTree());
         verbs.Query<OsdDumpRequest>("OsdDump", OsdDump);
-        verbs.Query<OsdIdsRequest>("OsdOkToStop", request => Judge(request, Views(), OsdSafety.JudgeStop));
+        verbs.Query<OsdIdsRequest>("OsdOkToStop", request => Judge(request, Views(), JudgeStop));
         verbs.Query<OsdIdsRequest>("OsdSafeToDestroy", request =>
             Judge(request, ViewsWithTrash(), OsdSafety.JudgeDestroy)
         );

@@ -83,6 +83,17 @@ public static class OsdSafety
             : Refuse($"{names} must not stop now: I/O would wait in {against.Count} pgs", against, degraded);
     }
 
+    /// <summary>Adds to a verdict on a stop which of the OSDs have damaged files. They may stop all the same, because
+    /// that is how they are replaced.</summary>
+    public static OsdVerdict WarnOfDamage(OsdVerdict verdict, ClusterStatistics statistics, IEnumerable<OsdId> osds) =>
+        osds.Where(osd => statistics.Of(osd)?.Faults.Damage.Length > 0).ToArray() is [_, ..] damaged
+            ? verdict with
+            {
+                Summary = $"{verdict.Summary}; but {Names(damaged)} may not start again, because of damaged files "
+                    + "(see 'storage health')",
+            }
+            : verdict;
+
     /// <summary>Whether no PG needs anything that is on these OSDs' disks.</summary>
     /// <param name="map">The newest map.</param>
     /// <param name="views">Every PG.</param>
