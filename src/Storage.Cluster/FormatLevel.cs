@@ -178,6 +178,10 @@ public static class FormatLevel
     /// admin request by its sender and content too, so that older ones would not recognise its repetition.</summary>
     public const byte LateRepetitions = NamedLosses;
 
+    /// <summary>Shares keep receipts of the calls that have changed them, which an older check would report as damage.
+    /// </summary>
+    public const byte ShareReceipts = NamedLosses;
+
     /// <summary>Gateways bring back a schedule that a wrong clock has put off.</summary>
     public const byte SchedulesReturn = NamedLosses;
 

@@ -39,6 +39,7 @@ internal sealed class ShareKeeper
             first,
             new ShareServerOptions(IPAddress.Parse(address.Host), DialAsync)
             {
+                Machine = context.Label.Host,
                 ConnectionFailed = (host, problem) =>
                     context.WarnOfConnection($"NFS connection from {host}: {problem}"),
                 ProtocolViolated = dropped.Add,

@@ -101,6 +101,7 @@ public sealed class ExtendedAttributes
                 transaction.Grows = true;
             }
 
+            _parts.Receipts.Add(transaction, caller, file);
             return new FileChange(
                 before,
                 InodeTable.Put(transaction, before.Touch(_parts.Store.Now) with { AttributeCount = count })

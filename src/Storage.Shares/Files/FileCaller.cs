@@ -34,6 +34,9 @@ public sealed record FileCaller(uint User, uint Group, uint[] Groups)
     /// <summary>Whether modes do not bind it.</summary>
     public bool IsRoot => User == 0;
 
+    /// <summary>The call for which its change leaves one of the <see cref="CallReceipts"/>; null for none.</summary>
+    internal ChangingCall? Call { get; init; }
+
     /// <summary>The same caller with <c>nobody</c> in place of root's user and group.</summary>
     public FileCaller WithoutRoot() =>
         IsRoot || IsInGroup(0) ? new(Squash(User), Squash(Group), Array.ConvertAll(Groups, Squash)) : this;

@@ -6,6 +6,7 @@ internal sealed class FileSystemParts
     public FileSystemParts(MetadataStore store)
     {
         Store = store;
+        Receipts = new CallReceipts(store);
         Allocator = new ZoneAllocator(store.Layout, store.Disk);
         Extents = new ExtentTable(store.Layout, store.Disk);
         Placement = new BlockPlacement(store.Layout, Allocator, Extents);
@@ -18,6 +19,8 @@ internal sealed class FileSystemParts
     }
 
     public MetadataStore Store { get; }
+
+    public CallReceipts Receipts { get; }
 
     public InodeTable Inodes { get; } = new();
 

@@ -149,6 +149,7 @@ public sealed class InodeAttributes
         Inode file = attributes.Size is { } size
             ? Resize(transaction, before, size).ModifyAs(use.Caller, now)
             : before.Touch(now);
+        _parts.Receipts.Add(transaction, use.Caller, file.Number);
         return new FileChange(before, InodeTable.Put(transaction, attributes.ApplyTo(file, use.Caller, now)));
     }
 

@@ -17,6 +17,10 @@ public sealed record MountOptions(TimeProvider Time, Random Random, PageCache Ca
     /// last mount has stopped with <see cref="ShareStoppedException.IsOutOfRoom"/>.</summary>
     public TimeSpan RefusesChangesFor { get; init; }
 
+    /// <summary>Says whether the share may keep the receipts of calls, which older releases would take for damage.
+    /// While it does not, they end with the mount.</summary>
+    public Func<bool> StoresReceipts { get; init; } = static () => false;
+
     /// <summary>Hears of each damage that is met.</summary>
     public Action<string> Damaged { get; init; } = static _ => { };
 

@@ -64,6 +64,8 @@ public sealed class ShareFileSystem : IDisposable
     /// <summary>Whether it is freeing space in the background.</summary>
     public bool IsReclaiming => _parts.Reclaimer.Work.IsRunning || _parts.Unmapped.Retry.IsRunning;
 
+    internal CallReceipts Receipts => _parts.Receipts;
+
     internal FileSystemParts Parts => _parts;
 
     /// <summary>Mounts a volume. One that was never written holds an empty file system, whose root everybody may write.

@@ -22,9 +22,10 @@ public sealed class NfsServer : IDisposable
 
     private NfsServer(ExportedFiles files, Nfs4Service four, StateAccount account)
     {
-        (_files, _four, _account, _recent) = (files, four, account, new RecentChanges(account));
+        (_files, _four, _account) = (files, four, account);
+        _recent = new RecentChanges(account, files.Live.Receipts);
         _three = new Nfs3Service(files, _recent);
-        account.Measure = () => files.SnapshotBytes + _recent.Bytes + four.State.Bytes;
+        account.Measure = () => files.SnapshotBytes + _recent.Bytes + files.Live.Receipts.Bytes + four.State.Bytes;
     }
 
     private enum Acceptance
@@ -59,6 +60,7 @@ public sealed class NfsServer : IDisposable
         StateMemory memory
     )
     {
+        await files.Receipts.LoadAsync();
         var account = new StateAccount(memory);
         var exported = new ExportedFiles(files, host, options, account);
         var state = new Nfs4State(exported, await files.Clients.ListAsync(), options, lease, account);

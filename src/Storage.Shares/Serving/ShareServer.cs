@@ -18,6 +18,10 @@ public sealed record ShareServerOptions(
     Func<ShareLoop, string, RelayRequest, IStreamHandler, Task> Dial
 )
 {
+    /// <summary>The name of this machine. Its own clients stay the same when another of its gateways gets their port.
+    /// Null stands for the gateway's name.</summary>
+    public string? Machine { get; init; }
+
     /// <summary>Is told the machine of a client whose connection ends or waits, and why.</summary>
     public Action<string, string> ConnectionFailed { get; init; } = static (_, _) => { };
 
@@ -164,7 +168,9 @@ public sealed class ShareServer : IRelayedShares
 
     // Each node has the same loopback addresses, but its clients are not those of the others.
     private string HostOf(IPAddress address) =>
-        IPAddress.IsLoopback(address) ? $"{address} at {Nfs4Client.HashOf(_first.Core.Options.Name):x}" : $"{address}";
+        IPAddress.IsLoopback(address)
+            ? $"{address} at {Nfs4Client.HashOf(Options.Machine ?? _first.Core.Options.Name):x}"
+            : $"{address}";
 
     private ShareConnection? Accept(Guid share) =>
         _first.Table.TryAccept(() =>

@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Files;
 using Storage.Gateway;
 using Storage.Messaging;
@@ -129,6 +130,7 @@ public sealed class ShareTenure : INfsHost, IDisposable
         {
             Incarnation = volume.Incarnation,
             RefusesChangesFor = hasRunOutOfRoom ? s_withoutRoom : TimeSpan.Zero,
+            StoresReceipts = () => store.Client.Map!.Level >= FormatLevel.ShareReceipts,
             Damaged = problem =>
             {
                 if (!volume.IsLost)
@@ -169,8 +171,7 @@ public sealed class ShareTenure : INfsHost, IDisposable
         }
     }
 
-    /// <summary>Answers the calls under way, which a successor could not tell from new ones, and writes a checkpoint.
-    /// </summary>
+    /// <summary>Answers the calls under way, so that no client has to repeat them, and writes a checkpoint.</summary>
     internal async Task EndInOrderAsync()
     {
         _isEnding = true;

@@ -6,7 +6,8 @@ using Storage.Simulation.Tracing;
 namespace Storage.Simulation.Shares;
 
 /// <summary>Changes the files of a directory of its own, and compares them with what it has written. A hard mount ends
-/// each operation, so it always knows exactly what they hold.</summary>
+/// each operation, so it always knows exactly what they hold. A removal or a rename that ran again after a failover
+/// would not find its name.</summary>
 internal sealed class FileUser(ClientNode node, ShareModel model, string name) : ShareUser(node, model, name)
 {
     private const int Names = 24;
@@ -43,20 +44,6 @@ internal sealed class FileUser(ClientNode node, ShareModel model, string name) :
         }
     }
 
-    // A server that has died after its change cannot tell its successor, to which the repetition looks like a mistake.
-    private async Task UnlessRepeatedAsync(Task change)
-    {
-        try
-        {
-            await change;
-        }
-        catch (Nfs4Exception e) when (e is { Status: NfsStatus.NoEntry, IsRepeated: true })
-        {
-            // The next comparison shows whether it was really carried out.
-            Cluster.Coverage.Exempts(Exemption.RepeatedAtNextServer);
-        }
-    }
-
     // Long names fill the tree's pages sooner.
     private string DrawName() => $"{Draws.Next(Names)}".PadRight(200, '_');
 
@@ -90,14 +77,14 @@ internal sealed class FileUser(ClientNode node, ShareModel model, string name) :
 
     private async Task RenameAsync(string file, string newName)
     {
-        await UnlessRepeatedAsync(Mount.RenameAsync(_directory, file, newName));
+        await Mount.RenameAsync(_directory, file, newName);
         _files.Remove(file, out byte[]? content);
         _files[newName] = content!;
     }
 
     private async Task RemoveAsync(string file)
     {
-        await UnlessRepeatedAsync(Mount.RemoveAsync(_directory, file));
+        await Mount.RemoveAsync(_directory, file);
         _files.Remove(file);
     }
 

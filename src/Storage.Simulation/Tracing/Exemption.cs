@@ -48,6 +48,6 @@ public enum Exemption
     /// <summary>An OSD with a sick disk is marked down before the map can say why.</summary>
     SickBeforeMarks,
 
-    /// <summary>An NFS server has died after a change or a close, and its successor refuses the repetition.</summary>
+    /// <summary>An NFS server has died after a close, and its successor refuses the repetition.</summary>
     RepeatedAtNextServer,
 }

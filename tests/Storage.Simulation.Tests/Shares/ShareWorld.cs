@@ -21,8 +21,9 @@ internal sealed class ShareWorld
 
     private int _gateways;
 
-    public ShareWorld(bool isEncrypted = false, StateMemory? memory = null)
+    public ShareWorld(bool isEncrypted = false, StateMemory? memory = null, byte level = Cluster.FormatLevel.Newest)
     {
+        Volumes = new VolumeWorld(level);
         Memory = memory ?? new();
         Run(async () =>
         {
@@ -39,7 +40,7 @@ internal sealed class ShareWorld
         Gateway = new TestGateway(this, ++_gateways);
     }
 
-    public VolumeWorld Volumes { get; } = new();
+    public VolumeWorld Volumes { get; }
 
     /// <summary>The memory that all its gateways have for the state of NFS.</summary>
     public StateMemory Memory { get; }

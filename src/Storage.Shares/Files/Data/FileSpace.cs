@@ -91,6 +91,11 @@ public sealed class FileSpace
         transaction.EnlargesTree = runs.Count > 0; // a hole in the middle of an extent makes two of it
         file = block == 0 && endBlock > 0 ? InodeTable.WithInline(transaction, file, []) : file;
         InodeTable.Put(transaction, file.ModifyAs(use.Caller, _parts.Store.Now));
+        if (runs.Count < FileReclaimer.ExtentsAtOnce)
+        {
+            _parts.Receipts.Add(transaction, use.Caller, use.File);
+        }
+
         return runs;
     }
 
@@ -141,6 +146,11 @@ public sealed class FileSpace
 
         file = file.ModifyAs(use.Caller, _parts.Store.Now);
         InodeTable.Put(transaction, file with { Size = Math.Max(file.Size, Math.Min(end, block * BlockBytes)) });
+        if (block >= endBlock)
+        {
+            _parts.Receipts.Add(transaction, use.Caller, use.File);
+        }
+
         return block;
     }
 }

@@ -173,6 +173,7 @@ public sealed class FileWrites
         }
 
         transaction.Grows = end > write.Inline.Length;
+        AddReceipt(transaction, write);
         Inode after = InodeTable.WithInline(transaction, file, data).ModifyAs(write.Use.Caller, _parts.Store.Now);
         return new FileChange(file, InodeTable.Put(transaction, after with { Size = Math.Max(file.Size, end) }));
     }
@@ -231,9 +232,19 @@ public sealed class FileWrites
             }
         }
 
+        AddReceipt(transaction, write);
         file = file.ModifyAs(write.Use.Caller, _parts.Store.Now);
         file = write.FillsHoles ? file with { Size = Math.Max(file.Size, write.End) } : file;
         return new FileChange(before, InodeTable.Put(transaction, file));
+    }
+
+    // A write that fills no holes is only one step in the making of a hole.
+    private void AddReceipt(TreeTransaction transaction, Write write)
+    {
+        if (write.FillsHoles)
+        {
+            _parts.Receipts.Add(transaction, write.Use.Caller, write.Use.File);
+        }
     }
 
     // The blocks of one extent that the write touches, as they were before it.

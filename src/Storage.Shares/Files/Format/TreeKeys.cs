@@ -31,6 +31,9 @@ internal enum KeyKind : byte
     /// <summary>The name of a client that may reclaim its state: one byte of marks, and a note.</summary>
     Client = 8,
 
+    /// <summary>A ring and a slot: one of the <see cref="CallReceipts"/>. Since format level 7.</summary>
+    Receipt = 9,
+
     // These belong to a file.
 
     /// <summary>No suffix: the <see cref="Files.Inode"/>.</summary>

@@ -51,6 +51,8 @@ internal sealed class MetadataStore
 
     public ShareDisk Disk { get; }
 
+    public MountOptions Options => _options;
+
     public ShareLayout Layout => Superblocks.Current.Layout;
 
     public Superblocks Superblocks { get; }

@@ -46,7 +46,7 @@ public sealed class NameChanges
         GrowAsync(transaction =>
         {
             FileResult<FoundFile> result = Create(transaction, caller, directory, name, file);
-            transaction.Then = file.Holds ? () => _parts.Inodes.Hold(result.Value.File.Number) : null;
+            transaction.Then += file.Holds ? () => _parts.Inodes.Hold(result.Value.File.Number) : null;
             return result;
         });
 
@@ -68,7 +68,7 @@ public sealed class NameChanges
             long now = _parts.Store.Now;
             return error != FileError.None
                 ? error
-                : AddName(transaction, parent, name, linked.Touch(now) with { Links = linked.Links + 1 }, now);
+                : AddName(transaction, caller, parent, name, linked.Touch(now) with { Links = linked.Links + 1 }, now);
         });
 
     /// <summary>Removes a name. A file that is held stays until it is released.</summary>
@@ -103,6 +103,7 @@ public sealed class NameChanges
 
             long now = _parts.Store.Now;
             _parts.Inodes.Unlink(transaction, file, now);
+            _parts.Receipts.Add(transaction, caller, file.Number);
             return new FileChange(
                 parent,
                 InodeTable.Put(transaction, EntryTable.Remove(transaction, parent, entry, file).Modify(now))
@@ -159,19 +160,27 @@ public sealed class NameChanges
         return caller.May(moved, FileRights.Write) ? FileError.None : FileError.Access;
     }
 
-    private static FoundFile AddName(TreeTransaction transaction, Inode directory, byte[] name, Inode file, long now)
-    {
-        transaction.Grows = true;
-        Inode after = InodeTable.Put(transaction, EntryTable.Add(transaction, directory, name, file).Modify(now));
-        return new FoundFile(InodeTable.Put(transaction, file), new(directory, after), IsNew: true);
-    }
-
     private static FileError Judge(FileCaller caller, NewFile file) =>
         file.Type is FileType.BlockDevice or FileType.CharacterDevice && !caller.IsRoot ? FileError.NotOwner
         : file.Type == FileType.SymbolicLink && (file.Target is [] || file.Target.Contains((byte)0)) ? FileError.Invalid
         : file.Target.Length > FileLimits.LongestTarget ? FileError.NameTooLong
         : file.Attributes.Size > FileLimits.LargestFile ? FileError.TooLarge
         : FileError.None;
+
+    private FoundFile AddName(
+        TreeTransaction transaction,
+        FileCaller caller,
+        Inode directory,
+        byte[] name,
+        Inode file,
+        long now
+    )
+    {
+        transaction.Grows = true;
+        _parts.Receipts.Add(transaction, caller, file.Number);
+        Inode after = InodeTable.Put(transaction, EntryTable.Add(transaction, directory, name, file).Modify(now));
+        return new FoundFile(InodeTable.Put(transaction, file), new(directory, after), IsNew: true);
+    }
 
     // The caller may just have removed files to make room.
     private async ValueTask<FileResult<FoundFile>> GrowAsync(Func<TreeTransaction, FileResult<FoundFile>> body)
@@ -232,7 +241,7 @@ public sealed class NameChanges
         (totals with { NextNumber = totals.NextNumber + 1, Files = totals.Files + 1 }).Write(transaction);
         file = InodeTable.WithInline(transaction, wanted.Attributes.ApplyTo(file, caller, file.Changed), wanted.Target);
         file = file.IsDirectory ? file with { Mode = file.Mode | (parent.Mode & Inode.SetGroup) } : file;
-        return AddName(transaction, parent, name, file, file.Changed);
+        return AddName(transaction, caller, parent, name, file, file.Changed);
     }
 
     private Inode NewInode(ulong number, FileCaller caller, in Inode parent, NewFile wanted)
@@ -305,6 +314,7 @@ public sealed class NameChanges
         }
 
         transaction.EnlargesTree = taken is null;
+        _parts.Receipts.Add(transaction, caller, file.Number);
 
         // With an old cookie, a program that renames each file as it lists them does not meet its files again.
         ulong? cookie = taken?.Cookie ?? (staysInDirectory ? entry.Cookie : null);

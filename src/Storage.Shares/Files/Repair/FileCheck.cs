@@ -38,6 +38,7 @@ internal sealed class FileCheck(ProblemList problems)
                 _orphans.Add((ulong)TreeKeys.NumberOf(entry.Key));
                 break;
             case (true, KeyKind.Client) when entry.Value is [not 0, ..]:
+            case (true, KeyKind.Receipt) when CallReceipts.IsWellFormed(entry):
                 break;
             case (false, KeyKind.Inline) when owner == TreeKeys.Apart:
                 _unclaimedApart++;

@@ -11,7 +11,8 @@ internal sealed class Compound(RpcCall call, int minorVersion, int operations)
 
     public XdrWriter Reply => call.Reply;
 
-    public FileCaller Caller => call.Caller;
+    /// <summary>The user, with the receipt that the present operation is to leave.</summary>
+    public FileCaller Caller { get; set; } = call.Caller;
 
     public int MinorVersion => minorVersion;
 
@@ -29,6 +30,12 @@ internal sealed class Compound(RpcCall call, int minorVersion, int operations)
 
     /// <summary>The reply of the first try, if this is a repetition; empty if that was not kept.</summary>
     public byte[]? Replay { get; set; }
+
+    /// <summary>Names its session, slot, number and content, if its reply is to be kept.</summary>
+    public CallKey Key { private get; set; }
+
+    /// <summary>It has run in a session that is gone, so <see cref="RepeatedOperations"/> answers it.</summary>
+    public bool HasRunBefore { get; set; }
 
     public Nfs4Client Client => Session!.Client;
 
@@ -48,6 +55,10 @@ internal sealed class Compound(RpcCall call, int minorVersion, int operations)
     public (FileHandle Handle, StateId State) Saved { get; set; }
 
     public bool IsReadOnly => ExportedFiles.IsReadOnly(call.Grant, Handle);
+
+    /// <summary>The key of an operation's receipt. The lowest byte of the request's number is left free for this.
+    /// </summary>
+    public CallKey KeyOf(int index) => Key with { Number = Key.Number | (byte)index };
 
     /// <summary>Reads a state's id, and puts the current one in place of the id that stands for it.</summary>
     public StateId ReadStateId() => StateId.Read(Arguments) is var id && id == StateId.Current ? State : id;

@@ -28,6 +28,10 @@ internal sealed class DataOperations(ExportedFiles files, Nfs4State state)
             : NfsStatus.Locked;
     }
 
+    /// <summary>Writes the results of a WRITE of so many bytes.</summary>
+    public static void WriteResults(Compound compound, int bytes, long incarnation) =>
+        compound.Reply.Write(Math.Min(bytes, FileLimits.LongestTransfer)).Write(FileSync).WriteHyper(incarnation);
+
     public async ValueTask<NfsStatus> ReadAsync(Compound compound)
     {
         const int ResultBytes = 12;
@@ -61,7 +65,7 @@ internal sealed class DataOperations(ExportedFiles files, Nfs4State state)
             compound.Arguments.ReadOpaque()
         );
         data = data.Slice(0, Math.Min(data.Length, FileLimits.LongestTransfer));
-        compound.Reply.Write(data.Length).Write(FileSync).WriteHyper(files.Incarnation);
+        WriteResults(compound, data.Length, files.Incarnation);
         return status == NfsStatus.Ok ? (await files.WriteAsync(use, offset, data)).Status : status;
     }
 

@@ -5,6 +5,30 @@ namespace Storage.Nfs;
 /// <summary>The operations that change directories, and the reading of symbolic links.</summary>
 internal sealed class NameOperations(ExportedFiles files)
 {
+    /// <summary>Reads the arguments of CREATE, and says why they are not valid.</summary>
+    /// <param name="compound">The request.</param>
+    /// <param name="name">The new name.</param>
+    /// <param name="wanted">The new file.</param>
+    /// <param name="named">The attributes that the creation sets.</param>
+    public static NfsStatus ReadCreation(Compound compound, out byte[] name, out NewFile wanted, out AttributeSet named)
+    {
+        XdrReader from = compound.Arguments;
+        var type = (FileType)Math.Min(from.ReadUInt32(), byte.MaxValue);
+        byte[] target = type == FileType.SymbolicLink ? from.ReadBytes() : [];
+        ulong device = type is FileType.BlockDevice or FileType.CharacterDevice ? from.ReadUInt64() : 0;
+        NfsStatus ofName = compound.ReadName(out name);
+        NfsStatus status = Nfs4NewAttributes.Read(compound, out named, out NewAttributes attributes);
+        named -= AttributeSet.Of(Nfs4Attribute.Size);
+        wanted = new NewFile(type, type == FileType.SymbolicLink ? attributes with { Mode = null } : attributes)
+        {
+            Target = target,
+            Device = device,
+        };
+        return type is <= FileType.Regular or > FileType.Fifo ? NfsStatus.BadType
+            : ofName != NfsStatus.Ok ? ofName
+            : status;
+    }
+
     public async ValueTask<NfsStatus> ReadLinkAsync(Compound compound)
     {
         FileHandle handle = compound.Handle;
@@ -17,26 +41,12 @@ internal sealed class NameOperations(ExportedFiles files)
 
     public async ValueTask<NfsStatus> CreateAsync(Compound compound)
     {
-        XdrReader from = compound.Arguments;
-        var type = (FileType)Math.Min(from.ReadUInt32(), byte.MaxValue);
-        byte[] target = type == FileType.SymbolicLink ? from.ReadBytes() : [];
-        ulong device = type is FileType.BlockDevice or FileType.CharacterDevice ? from.ReadUInt64() : 0;
-        NfsStatus ofName = compound.ReadName(out byte[] name);
-        NfsStatus status = Nfs4NewAttributes.Read(compound, out AttributeSet named, out NewAttributes attributes);
-        status =
-            type is <= FileType.Regular or > FileType.Fifo ? NfsStatus.BadType
-            : ofName != NfsStatus.Ok ? ofName
-            : status;
+        NfsStatus status = ReadCreation(compound, out byte[] name, out NewFile wanted, out AttributeSet named);
         if (status != NfsStatus.Ok)
         {
             return status;
         }
 
-        var wanted = new NewFile(type, type == FileType.SymbolicLink ? attributes with { Mode = null } : attributes)
-        {
-            Target = target,
-            Device = device,
-        };
         FileResult<FoundFile> created = await files.Live.Names.CreateAsync(
             compound.Caller,
             compound.Handle.File,
@@ -45,7 +55,7 @@ internal sealed class NameOperations(ExportedFiles files)
         );
         compound.Handle = created.IsOk ? new(0, created.Value.File.Number) : compound.Handle;
         compound.Write(created.Value.Directory);
-        (named - AttributeSet.Of(Nfs4Attribute.Size)).Write(compound.Reply);
+        named.Write(compound.Reply);
         return created.Status;
     }
 

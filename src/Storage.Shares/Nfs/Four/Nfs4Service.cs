@@ -11,12 +11,13 @@ internal sealed class Nfs4Service
 
     private readonly Dictionary<Code, Row> _table;
     private readonly ExportedFiles _files;
+    private readonly RepeatedOperations _repeated;
 
     public Nfs4Service(ExportedFiles files, Nfs4State state)
     {
-        (_files, State) = (files, state);
+        (_files, State, _repeated) = (files, state, new RepeatedOperations(files));
         var clients = new ClientOperations(state, files.Incarnation);
-        var sessions = new SessionOperations(state);
+        var sessions = new SessionOperations(state, _repeated);
         var handles = new HandleOperations(files);
         var attributes = new AttributeOperations(files, state);
         var names = new NameOperations(files);
@@ -139,7 +140,7 @@ internal sealed class Nfs4Service
                 code == Code.Sequence ? NfsStatus.SequencePosition
                 : code == Code.BindConnection ? NfsStatus.NotOnlyOperation
                 : compound.Replay is not null ? NfsStatus.RetryUncached
-                : compound.Client.IsGone ? NfsStatus.BadSession
+                : compound.Session is { Client.IsGone: true } ? NfsStatus.BadSession
                 : NfsStatus.Ok
             )
         : code == Code.Sequence ? NfsStatus.Ok
@@ -194,9 +195,19 @@ internal sealed class Nfs4Service
     {
         Row? row = _table.GetValueOrDefault(code);
         NfsStatus status = JudgePlace(compound, index, code, row?.Needs ?? Needs.Session);
+        bool mayChange = code == Code.Open || (row is not null && row.Needs.HasFlag(Needs.Change));
+        compound.Caller =
+            mayChange && compound.IsCached
+                ? compound.Call.Caller with
+                {
+                    Call = new(compound.Call.Connection.HostHash, compound.KeyOf(index)),
+                }
+                : compound.Call.Caller;
         status =
             status != NfsStatus.Ok ? status
             : row is null ? NfsStatus.NotSupported
+            : compound.HasRunBefore && !RepeatedOperations.MayRunAgain(code)
+                ? await _repeated.AnswerAsync(compound, index, code)
             : row.Needs.HasFlag(Needs.Handle) && compound.Handle == default ? NfsStatus.NoHandle
             : row.Needs.HasFlag(Needs.Change) && compound.IsReadOnly ? NfsStatus.ReadOnly
             : await row.Run(compound);

@@ -19,6 +19,16 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
         return NfsStatus.Ok;
     }
 
+    /// <summary>Answers an OPEN that has created or cut a file at an earlier server. The state's id is one that this
+    /// server does not know, so the client reclaims the open with its others.</summary>
+    public static NfsStatus Repeat(Compound compound, FileHandle file)
+    {
+        NfsStatus status = OpenRequest.Read(compound, out OpenRequest request);
+        (compound.Handle, compound.State) = (file, new StateId(1, Server: 0, Number: file.File));
+        WriteResults(compound, request, new Target(file, default, null, IsNew: false), request.Named);
+        return status;
+    }
+
     public async ValueTask<NfsStatus> OpenAsync(Compound compound)
     {
         NfsStatus status = OpenRequest.Read(compound, out OpenRequest request);

@@ -4,7 +4,7 @@ namespace Storage.Nfs;
 
 /// <summary>The operations on sessions. A session has no back channel, because the server gives no delegations. Any
 /// admitted connection may carry its requests.</summary>
-internal sealed class SessionOperations(Nfs4State state)
+internal sealed class SessionOperations(Nfs4State state, RepeatedOperations repeated)
 {
     private const int MostSessions = 8;
     private const uint KnownFlags = 0x7;
@@ -80,13 +80,26 @@ internal sealed class SessionOperations(Nfs4State state)
     {
         const int ResultBytes = 36;
         XdrReader from = compound.Arguments;
-        Nfs4Session? session = state.Clients.ReadSession(from);
-        (uint sequence, uint index, _, bool isCached) = (
+        (ulong client, ulong number) = (from.ReadUInt64(), from.ReadUInt64());
+        Nfs4Session? session = state.Clients.FindSession(client, number);
+        (uint sequence, uint index, uint highestUsed, bool isCached) = (
             from.ReadUInt32(),
             from.ReadUInt32(),
             from.ReadUInt32(),
             from.ReadBoolean()
         );
+
+        // Only a reply that is kept could be taken for that of another request.
+        CallDigest digest = isCached ? CallDigest.Of(compound.Caller, from) : default;
+        compound.Key = digest.ToKey(number, ((ulong)sequence << 32) | (index << 8));
+        if (session is null && isCached && await repeated.HasRunAsync(compound))
+        {
+            compound.HasRunBefore = true;
+            compound.Reply.WriteHyper(client).WriteHyper(number).Write(sequence).Write(index);
+            compound.Reply.Write(highestUsed).Write(highestUsed).Write(0);
+            return NfsStatus.Ok;
+        }
+
         NfsStatus status =
             session is null ? NfsStatus.BadSession
             : index >= session.Limits.Slots ? NfsStatus.BadSlot
@@ -107,8 +120,6 @@ internal sealed class SessionOperations(Nfs4State state)
             await slot.Ended;
         }
 
-        // Only a reply that is kept could be taken for that of another request.
-        CallDigest digest = isCached ? CallDigest.Of(compound.Caller, from) : default;
         if (sequence == slot.Sequence && slot.Reply is not null)
         {
             if (slot.Reply.Length > 0 && digest != slot.Digest)

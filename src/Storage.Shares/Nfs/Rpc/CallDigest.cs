@@ -17,4 +17,8 @@ internal readonly record struct CallDigest(uint User, uint Group, int Length, ui
         ReadOnlySpan<byte> rest = arguments.Bytes.Span[arguments.Position..];
         return new CallDigest(caller.User, caller.Group, rest.Length, Crc32C.Compute(rest));
     }
+
+    /// <summary>The key of a call with this content.</summary>
+    public CallKey ToKey(ulong sender, ulong number) =>
+        new(sender, number, ((ulong)User << 32) | Group, ((ulong)Length << 32) | Checksum);
 }

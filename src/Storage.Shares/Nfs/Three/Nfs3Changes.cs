@@ -9,6 +9,10 @@ internal sealed class Nfs3Changes(ExportedFiles files)
 {
     private const int FileSync = 2;
 
+    /// <summary>Ends the reply to a WRITE of so many bytes.</summary>
+    public static void WriteCount(XdrWriter reply, uint count, long incarnation) =>
+        reply.Write(Math.Min(count, FileLimits.LongestTransfer)).Write(FileSync).WriteHyper(incarnation);
+
     public async ValueTask<NfsStatus> SetAttributesAsync(RpcCall call, FileHandle handle)
     {
         NewAttributes attributes = Nfs3Attributes.Read(call.Arguments);
@@ -35,7 +39,7 @@ internal sealed class Nfs3Changes(ExportedFiles files)
         data = data.Slice(0, Math.Min((int)count, FileLimits.LongestTransfer));
         FileResult<FileChange> written = await files.WriteAsync(new(call.Caller, handle.File), offset, data);
         Nfs3Attributes.Write(call.Reply, files.Incarnation, written.Value);
-        call.Reply.Write(data.Length).Write(FileSync).WriteHyper(files.Incarnation);
+        WriteCount(call.Reply, count, files.Incarnation);
         return written.Status;
     }
 

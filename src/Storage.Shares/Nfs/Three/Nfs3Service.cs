@@ -31,12 +31,13 @@ internal sealed class Nfs3Service(ExportedFiles files, RecentChanges recent)
 {
     private readonly Nfs3Queries _queries = new(files);
     private readonly Nfs3Changes _changes = new(files);
+    private readonly Action<RpcCall, ulong> _repeat = (call, file) => Repeat(call, file, files.Incarnation);
 
     public ValueTask RunAsync(RpcCall call) =>
         (Nfs3Procedure)call.Procedure
             is Nfs3Procedure.SetAttributes
                 or (>= Nfs3Procedure.Write and <= Nfs3Procedure.Link)
-            ? recent.RunOnceAsync(call, AnswerAsync)
+            ? recent.RunOnceAsync(call, AnswerAsync, _repeat)
             : AnswerAsync(call);
 
     // The attributes that a refusal may carry, and that it leaves out.
@@ -51,6 +52,25 @@ internal sealed class Nfs3Service(ExportedFiles files, RecentChanges recent)
             or (>= Nfs3Procedure.Write and <= Nfs3Procedure.RemoveDirectory) => 2,
             _ => 1,
         };
+
+    // Others may have changed the files since. A reply without attributes makes its client ask for them.
+    private static void Repeat(RpcCall call, ulong file, long incarnation)
+    {
+        var procedure = (Nfs3Procedure)call.Procedure;
+        XdrWriter reply = call.Reply.Write((int)NfsStatus.Ok);
+        if (procedure is >= Nfs3Procedure.Create and <= Nfs3Procedure.MakeNode)
+        {
+            new FileHandle(0, file).Write(reply.Write(true), incarnation);
+            reply.Write(false);
+        }
+
+        reply.WriteFixed(new byte[sizeof(uint) * OptionalsOf(procedure)]);
+        if (procedure == Nfs3Procedure.Write)
+        {
+            _ = (call.Arguments.ReadOpaque(), call.Arguments.ReadOffset());
+            Nfs3Changes.WriteCount(reply, call.Arguments.ReadUInt32(), incarnation);
+        }
+    }
 
     private async ValueTask AnswerAsync(RpcCall call)
     {

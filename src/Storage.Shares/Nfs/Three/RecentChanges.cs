@@ -3,15 +3,16 @@ using Storage.Files;
 namespace Storage.Nfs;
 
 /// <summary>Lets each change of NFS 3 run only once. A client repeats its calls when a connection breaks, and their
-/// first tries may still arrive afterwards. A write that ran again then would undo newer ones.</summary>
-internal sealed class RecentChanges(StateAccount account)
+/// first tries may still arrive afterwards. A write that ran again then would undo newer ones. It keeps the last
+/// replies, refusals too. The share's receipts know older changes, and those of earlier servers.</summary>
+internal sealed class RecentChanges(StateAccount account, CallReceipts receipts)
 {
     private const int MostRemembered = 16_384;
     private const int FewestRemembered = 512;
     private const int BytesOfOne = 512;
 
-    private readonly Dictionary<CallId, Task<byte[]>> _replies = [];
-    private readonly Queue<CallId> _remembered = new();
+    private readonly Dictionary<CallKey, Task<byte[]>> _replies = [];
+    private readonly Queue<CallKey> _remembered = new();
 
     // The number of each machine's last change that was forgotten. Machines that share a place only reconnect more.
     private readonly long[] _forgotten = new long[251];
@@ -22,15 +23,26 @@ internal sealed class RecentChanges(StateAccount account)
     public long Bytes => (long)_remembered.Count * BytesOfOne;
 
     /// <summary>Writes the reply to a change, which is carried out unless it has been.</summary>
+    /// <param name="call">The call.</param>
+    /// <param name="change">Carries it out, and writes its reply.</param>
+    /// <param name="repeat">Writes the reply from the file that its receipt names.</param>
     /// <exception cref="ShareStoppedException">The change may be a forgotten one. If its client still wants it, it
     /// sends it again on a new connection.</exception>
-    public async ValueTask RunOnceAsync(RpcCall call, Func<RpcCall, ValueTask> change)
+    public async ValueTask RunOnceAsync(RpcCall call, Func<RpcCall, ValueTask> change, Action<RpcCall, ulong> repeat)
     {
         NfsConnection connection = call.Connection;
-        var id = new CallId(connection.HostHash, call.Id, call.Procedure, CallDigest.Of(call.Caller, call.Arguments));
+        var digest = CallDigest.Of(call.Caller, call.Arguments);
+        CallKey id = digest.ToKey(connection.HostHash, ((ulong)call.Id << 32) | call.Procedure);
         if (_replies.TryGetValue(id, out Task<byte[]>? first))
         {
             call.Reply.WriteFixed(await first);
+            return;
+        }
+
+        if (receipts.Find(id) is { } file)
+        {
+            await receipts.WhenDurableAsync();
+            repeat(call, file);
             return;
         }
 
@@ -47,7 +59,8 @@ internal sealed class RecentChanges(StateAccount account)
 
         _remembered.Enqueue(id);
         connection.LastChange = ++Last;
-        await (_replies[id] = RunAndCopyAsync(call, change));
+        FileCaller caller = call.Caller with { Call = new(connection.HostHash, id) };
+        await (_replies[id] = RunAndCopyAsync(call with { Caller = caller }, change));
     }
 
     private static async Task<byte[]> RunAndCopyAsync(RpcCall call, Func<RpcCall, ValueTask> change)
@@ -57,7 +70,5 @@ internal sealed class RecentChanges(StateAccount account)
         return call.Reply.Since(start).ToArray();
     }
 
-    private ref long ForgottenOf(CallId id) => ref _forgotten[id.Host % (ulong)_forgotten.Length];
-
-    private readonly record struct CallId(ulong Host, uint Id, uint Procedure, CallDigest Content);
+    private ref long ForgottenOf(CallKey id) => ref _forgotten[id.Sender % (ulong)_forgotten.Length];
 }

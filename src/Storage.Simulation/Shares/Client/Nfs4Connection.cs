@@ -79,6 +79,7 @@ public sealed class Nfs4Connection(NfsTransport transport, TimeProvider time, st
             build(request);
         });
         session.IsLost |= reply.Status == NfsStatus.BadSession;
+        reply.IsOfLostSession = session.IsLost;
         session.Free.Push(slot);
         return reply;
     }

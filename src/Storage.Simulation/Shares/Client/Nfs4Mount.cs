@@ -68,6 +68,12 @@ public sealed class Nfs4Mount
             request.Add(Nfs4Operation.GetHandle);
         });
         StateId state = ReadOpen(reply);
+        if (reply.IsOfLostSession)
+        {
+            // The reclaims may be over, and they have not known of this open.
+            return await OpenAsync(directory, name, creates: false, access, denies);
+        }
+
         _open.Add(
             new MountedFile
             {

@@ -96,6 +96,9 @@ public sealed class Nfs4Reply : IDisposable
     /// <summary>An earlier server may have carried the same operations out.</summary>
     public bool IsRepeated { get; internal set; }
 
+    /// <summary>Another reply has said meanwhile that its session is gone.</summary>
+    internal bool IsOfLostSession { get; set; }
+
     /// <summary>Goes to the results of an operation, past operations without results.</summary>
     /// <exception cref="Nfs4Exception">An operation up to that one has failed.</exception>
     public XdrReader Skip(Nfs4Operation operation)

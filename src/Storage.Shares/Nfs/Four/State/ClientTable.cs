@@ -23,11 +23,10 @@ internal sealed class ClientTable(Random random)
     public Nfs4Client? Find(string name, bool isConfirmed) => _byName.GetValueOrDefault((name, isConfirmed));
 
     /// <summary>Reads a session's id, and finds the session.</summary>
-    public Nfs4Session? ReadSession(XdrReader from)
-    {
-        (ulong client, ulong number) = (from.ReadUInt64(), from.ReadUInt64());
-        return Find(client)?.Sessions.Find(session => session.Number == number);
-    }
+    public Nfs4Session? ReadSession(XdrReader from) => FindSession(from.ReadUInt64(), from.ReadUInt64());
+
+    public Nfs4Session? FindSession(ulong client, ulong number) =>
+        Find(client)?.Sessions.Find(session => session.Number == number);
 
     /// <summary>Adds a client that is not confirmed, in place of an earlier such one; null if there are too many.
     /// </summary>
