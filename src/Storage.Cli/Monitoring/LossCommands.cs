@@ -67,9 +67,9 @@ internal static class LossCommands
             console.Write(table);
         }
 
-        foreach (string advice in LossText.AdviceOf(list))
+        foreach (string line in LossText.FilesOf(list).Concat(LossText.AdviceOf(list)))
         {
-            Console.Out.WriteLine(advice); // not wrapped, so that it can be copied
+            Console.Out.WriteLine(line); // not wrapped, so that it can be copied
         }
 
         if (list.IncompletePgs.Count > 0 || list.Losses.Count == 0)
@@ -159,7 +159,7 @@ internal static class LossCommands
             async (run, cancellation) =>
             {
                 LossRequest request = requestOf(run);
-                request.Pg = run.Get(s_pg) ?? "";
+                (request.Pg, request.WithFiles) = (run.Get(s_pg) ?? "", true);
                 LossList list = await run.CallAsync(
                     (services, caller) => method(services.Losses)(request, caller, cancellation),
                     cancellation

@@ -29,6 +29,9 @@ public sealed class LossService(ServiceContext context)
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
         LossList stored = await ListStoredAsync(request.Pg, cancellation);
+        await (
+            request.WithFiles ? new ShareLosses(context).NameAsync(stored.Losses, cancellation) : Task.CompletedTask
+        );
         BucketAudit audit = await new BucketLosses(context).AuditAsync(
             pg => request.Pg.Length == 0 || pg == request.Pg,
             null,

@@ -53,6 +53,21 @@ public static class LossText
                 $"To accept the loss of {name}, run: storage lost repair --accept '{name}' --yes-i-really-mean-it"
             );
 
+    /// <summary>A line for each file of a share that has lost bytes, and for each notice about a share.</summary>
+    public static IEnumerable<string> FilesOf(LossList list) =>
+        list.Losses.SelectMany(loss =>
+            loss.Files.Select(file =>
+                    (file.Path.Length > 0 ? file.Path : $"file {file.Number}, which has no name,")
+                    + FormattableString.Invariant($" lacks {file.Length} bytes at offset {file.Offset}")
+                )
+                .Concat(
+                    loss.FilesNotice.Length == 0
+                        ? []
+                        : [FormattableString.Invariant($"at offset {loss.Offset}: {loss.FilesNotice}")]
+                )
+                .Select(line => $"share {loss.Volume}: {line}")
+        );
+
     /// <summary>The number of bytes, or a word if it is not known.</summary>
     public static string LengthOf(Loss loss) => loss.HasLength ? FormattableString.Invariant($"{loss.Length}") : "all";
 

@@ -48,6 +48,7 @@ public sealed class ShareRepairService(ServiceContext context)
             DataRead = readsData,
             ProblemCount = report.ProblemCount,
             Problems = { report.Problems },
+            DamagedPaths = { report.DamagedPaths },
         };
     }
 

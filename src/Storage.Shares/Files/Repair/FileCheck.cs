@@ -47,7 +47,7 @@ internal sealed class FileCheck(ProblemList problems)
                 Begin(Inode.Decode(owner, entry.Value));
                 break;
             case (false, _) when owner != _file.Number:
-                problems.Add($"file {owner} has an entry of the kind {TreeKeys.KindOf(entry.Key)}, but no record");
+                problems.Add(owner, $"has an entry of the kind {TreeKeys.KindOf(entry.Key)}, but no record");
                 break;
             case (false, KeyKind.Inline) when !entry.Value.IsEmpty && !_file.IsInlineApart:
                 _seen.InlineBytes = entry.Value.Length;
@@ -71,7 +71,7 @@ internal sealed class FileCheck(ProblemList problems)
     {
         if (owner != _file.Number || _file.Type != FileType.Regular)
         {
-            problems.Add($"file {owner} has an extent, but no record of a regular file");
+            problems.Add(owner, "has an extent, but no record of a regular file");
             return;
         }
 
@@ -94,15 +94,14 @@ internal sealed class FileCheck(ProblemList problems)
         foreach ((ulong file, long missing) in _missingNames.OrderBy(pair => pair.Key))
         {
             problems.Add(
-                missing > 0
-                    ? $"file {file} lacks {missing} of its names"
-                    : $"file {file} has {-missing} names too many, or no record"
+                file,
+                missing > 0 ? $"lacks {missing} of its names" : $"has {-missing} names too many, or no record"
             );
         }
 
         foreach (ulong orphan in _orphans.Order())
         {
-            problems.Add($"file {orphan} is on the orphan list, but has nothing to be freed");
+            problems.Add(orphan, "is on the orphan list, but has nothing to be freed");
         }
 
         CheckTree();
@@ -204,7 +203,7 @@ internal sealed class FileCheck(ProblemList problems)
     {
         if (!holds)
         {
-            problems.Add($"file {_file.Number} {problem}");
+            problems.Add(_file.Number, problem);
         }
     }
 

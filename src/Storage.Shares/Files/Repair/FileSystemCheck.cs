@@ -12,7 +12,11 @@ public sealed record ShareCheckReport(
     long UsedBytes,
     long ProblemCount,
     IReadOnlyList<string> Problems
-);
+)
+{
+    /// <summary>One path of each file that those problems name, if the file has a name.</summary>
+    public IReadOnlyList<string> DamagedPaths { get; init; } = [];
+}
 
 /// <summary>Reads all of a share's tree, and checks that its entries agree with each other. It writes
 /// nothing.</summary>
@@ -87,7 +91,7 @@ public static class FileSystemCheck
                     if (readsData && !await store.Disk.TryReadAsync(extent.Run.Offset, new byte[extent.ValidBytes]))
                     {
                         string range = $"between bytes {extent.Offset} and {extent.ValidEnd}";
-                        problems.Add($"file {TreeKeys.OwnerOf(key)} has lost data {range}");
+                        problems.Add(TreeKeys.OwnerOf(key), $"has lost data {range}");
                     }
                 }
                 else if (!blocks.TryAdd(new TreeEntry(key, value)))
@@ -122,6 +126,10 @@ public static class FileSystemCheck
             problems.Add(e.Message);
         }
 
-        return new(files.Files, files.Directories, used * FileLimits.BlockBytes, problems.Count, problems.First);
+        List<string> paths = await problems.NameFilesAsync(store, cancellation);
+        return new(files.Files, files.Directories, used * FileLimits.BlockBytes, problems.Count, problems.First)
+        {
+            DamagedPaths = paths,
+        };
     }
 }

@@ -17,7 +17,6 @@ public sealed record ShareSalvageReport(long Files, long Bytes, long LossCount, 
 public sealed class ShareSalvage
 {
     private const int FilesAtOnce = 32;
-    private const int LongestPath = 1000;
 
     private readonly ShareFileSystem _from;
     private readonly ShareFileSystem _to;
@@ -95,11 +94,6 @@ public sealed class ShareSalvage
             Modified = new(file.Modified),
             Size = file.Type == FileType.Regular ? file.Size : null,
         };
-
-    private static string Below(string path, byte[] name) =>
-        (path.Length < LongestPath ? path : "…" + path[^(LongestPath / 2)..])
-        + "/"
-        + string.Concat(Encoding.UTF8.GetString(name).Select(c => char.IsControl(c) ? '?' : c));
 
     private static Inode InPlaceOfDirectory(ulong number) =>
         new(number, FileType.Directory) { Mode = 0b111_000_000, Links = 2 };
@@ -259,7 +253,7 @@ public sealed class ShareSalvage
             return false;
         }
 
-        string path = Below(parentPath, entry.Name);
+        string path = FilePaths.Below(parentPath, entry.Name);
         if (_copies.TryGetValue(entry.File, out ulong copy))
         {
             // It is a further name, or an entry that the other order has shown already.

@@ -95,7 +95,10 @@ public sealed class DamagedShareTests
             ulong file = await share.FindAsync(Top, "second name");
             Assert.Equal(FileError.Io, (await share.ReadAsync(file)).Error);
             Assert.Equal(data[..8192], (await share.ReadAsync(file, 0, 8192)).Ok());
-            Assert.Contains("has lost data", Assert.Single((await bench.CheckAsync(volume, true)).Problems));
+            Assert.StartsWith(
+                $"file {file} (/second name) has lost data",
+                Assert.Single((await bench.CheckAsync(volume, true)).Problems)
+            );
 
             (ShareSalvageReport report, ShareFileSystem copy) = await SalvageAsync(bench, volume);
             Assert.Equal("4096 bytes of /second name, which read as zeroes", Assert.Single(report.Losses));

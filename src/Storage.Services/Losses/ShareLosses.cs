@@ -1,0 +1,95 @@
+using Storage.Block;
+using Storage.Contracts;
+using Storage.Files;
+using Storage.Volumes;
+using Volume = Storage.Block.Volume;
+
+namespace Storage.Services;
+
+/// <summary>Names the files that have the lost bytes of shares. It reads a share while that is served, and takes no
+/// snapshot, because a listing must change nothing.</summary>
+/// <param name="context">What it takes from the process.</param>
+internal sealed class ShareLosses(ServiceContext context)
+{
+    // For all shares together. Their metadata may be unfound itself, and a read of that waits without end.
+    private static readonly TimeSpan s_patience = TimeSpan.FromMinutes(1);
+
+    /// <summary>Adds files or a notice to each row that is of a share.</summary>
+    public async Task NameAsync(IEnumerable<Loss> losses, CancellationToken cancellation)
+    {
+        using var timeout = new CancellationTokenSource(s_patience, context.Time);
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellation);
+        var shares = new List<(VolumeInfo Share, Loss[] Rows)>();
+        foreach (
+            IGrouping<string, Loss> rows in losses
+                .Where(loss => loss is { Kind: "volume", Removed: false, HasLength: true })
+                .GroupBy(loss => loss.Volume)
+        )
+        {
+            if (await FindAsync(rows.Key, limit.Token, cancellation) is { IsShare: true } share)
+            {
+                shares.Add((share, [.. rows.OrderBy(row => row.Offset)]));
+            }
+        }
+
+        foreach ((VolumeInfo share, Loss[] rows) in shares)
+        {
+            string? gap =
+                share.DataOffset > 0 ? "it is encrypted" : await TryNameAsync(rows, limit.Token, cancellation);
+            foreach (Loss row in rows.Where(row => gap is not null || row.Files.Count == 0))
+            {
+                row.FilesNotice = gap is null
+                    ? "no file has these bytes"
+                    : $"not all its files could be named ({gap}): run 'storage share check {row.Volume} --read-data'";
+            }
+        }
+    }
+
+    private async Task<VolumeInfo?> FindAsync(string name, CancellationToken limit, CancellationToken cancellation)
+    {
+        try
+        {
+            return await context.Store.GetAsync(VolumeName.Parse(name), limit);
+        }
+        catch (Exception e) when (ClusterFailure.Is(e) && !cancellation.IsCancellationRequested)
+        {
+            return null; // it was removed since it was named, or its header is out of reach; its rows stay as they are
+        }
+    }
+
+    // Returns why files may be missing; null if none is.
+    private async Task<string?> TryNameAsync(Loss[] rows, CancellationToken limit, CancellationToken cancellation)
+    {
+        try
+        {
+            Volume volume = await context.Store.OpenAsync(VolumeName.Parse(rows[0].Volume), null, limit);
+            volume.IsBulk = true;
+            (long, long)[] ranges = Array.ConvertAll(rows, row => (row.Offset, row.Offset + row.Length));
+            (List<FilePiece> pieces, bool isComplete) = await RangeOwners
+                .FindAsync(new ShareDisk(volume), context.Time, ranges, limit)
+                .WaitAsync(limit);
+            foreach ((int range, ulong file, long offset, long length, string? path) in pieces)
+            {
+                rows[range]
+                    .Files.Add(
+                        new LostFile
+                        {
+                            Path = path ?? "",
+                            Number = file,
+                            Offset = offset,
+                            Length = length,
+                        }
+                    );
+            }
+
+            return isComplete ? null : "its metadata is damaged or has just changed, or they are too many";
+        }
+        catch (Exception e)
+            when ((e is ShareDamagedException or ShareStoppedException || ClusterFailure.Is(e))
+                && !cancellation.IsCancellationRequested
+            )
+        {
+            return e is OperationCanceledException ? "the search has taken too long" : e.Message;
+        }
+    }
+}

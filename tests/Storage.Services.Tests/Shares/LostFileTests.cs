@@ -1,0 +1,152 @@
+using Google.Protobuf;
+using Storage.Block;
+using Storage.Contracts;
+using Storage.Files;
+using Storage.Reactor;
+using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Osd;
+using Storage.Volumes;
+using Xunit;
+using static Storage.Tests.Kit.Block.VolumeWorld;
+
+namespace Storage.Services.Tests;
+
+/// <summary>The names of a share's files that have lost a block.</summary>
+public sealed class LostFileTests
+{
+    private const int Block = FileLimits.BlockBytes;
+    private const string Team = "pool/team";
+    private const string Report = "/docs/2027/report.odt";
+
+    private readonly VolumeWorld _world = new();
+    private VolumeInfo _share = null!;
+    private ulong _file;
+    private long _place; // of the file's third block, in the volume
+
+    private ClusterServices Services => field ??= _world.NewServices();
+
+    [Fact]
+    public void TheCheckNamesThePath()
+    {
+        _world.Run(CreateAsync);
+        Destroy(_place);
+        _world.Run(async () =>
+        {
+            ShareCheckResult result = await Services.ShareRepair.CheckAsync(
+                Team,
+                true,
+                ByteString.Empty,
+                null,
+                Caller.Self,
+                default
+            );
+            Assert.StartsWith($"file {_file} ({Report}) has lost data", Assert.Single(result.Problems));
+            Assert.Equal([Report], result.DamagedPaths);
+        });
+    }
+
+    [Fact]
+    public void TheListNamesThePathAndTheBytesInTheShareAndInItsSnapshot()
+    {
+        _world.Run(async () =>
+        {
+            await CreateAsync();
+            await _world.Store.CreateSnapshotAsync(Name(Team + "@s"));
+            await _world.Store.CreateAsync(Name("disk"), 1 << 20);
+        });
+        Destroy(_place);
+        _world.Run(async () =>
+        {
+            long unused = ShareCreation.SmallestSize - Block;
+            LossList list = await NameAsync((Team, unused), (Team, _place), (Team + "@s", _place), ("pool/disk", 0));
+            Assert.Equal(
+                [
+                    $"share {Team}: at offset {unused}: no file has these bytes",
+                    $"share {Team}: {Report} lacks 4096 bytes at offset 8192",
+                    $"share {Team}@s: {Report} lacks 4096 bytes at offset 8192",
+                ],
+                LossText.FilesOf(list)
+            );
+        });
+    }
+
+    [Fact]
+    public void TheListSaysSoIfItCannotReadAShare() =>
+        _world.Run(async () =>
+        {
+            var request = new CreateShareRequest { Volume = Team, Size = ShareCreation.SmallestSize };
+            await Services.Shares.CreateAsync(request, Caller.Self, default);
+            await _world.WriteAsync(Team, 7);
+            (request.Volume, request.Passphrase) = ("pool/secret", ByteString.CopyFromUtf8("secret"));
+            await Services.Shares.CreateAsync(request, Caller.Self, default);
+
+            LossList list = await NameAsync((Team, 0), ("pool/secret", 0));
+
+            Assert.Contains("superblocks", list.Losses[0].FilesNotice);
+            Assert.Contains("(it is encrypted): run 'storage share check pool/secret", list.Losses[1].FilesNotice);
+        });
+
+    private void Destroy(long place) =>
+        _world.Cluster.DestroyBlock(_share.DataObject(place / _share.ObjectSize), (int)(place % _share.ObjectSize));
+
+    private async Task<LossList> NameAsync(params (string Volume, long Offset)[] blocks)
+    {
+        var list = new LossList
+        {
+            Losses =
+            {
+                blocks.Select(one => new Loss
+                {
+                    Kind = "volume",
+                    Volume = one.Volume,
+                    Offset = one.Offset,
+                    Length = Block,
+                }),
+            },
+        };
+        await new ShareLosses(Services.Context).NameAsync(list.Losses, default);
+        return list;
+    }
+
+    // It leaves no checkpoint, so the names are only in the log.
+    private async Task CreateAsync()
+    {
+        await Services.Shares.CreateAsync(
+            new() { Volume = Team, Size = ShareCreation.SmallestSize },
+            Caller.Self,
+            default
+        );
+        _share = await _world.Store.GetAsync(Name(Team));
+        using ShareFileSystem files = await ShareFileSystem.MountAsync(
+            new ShareDisk(await _world.Store.OpenAsync(Name(Team))),
+            new(_world.Store.Time, new Random(1), new PageCache())
+        );
+        ulong docs = await MakeAsync(Inode.RootNumber, [.. "docs"u8], FileType.Directory);
+        ulong year = await MakeAsync(docs, [.. "2027"u8], FileType.Directory);
+        await MakeAsync(year, [.. "sound"u8], FileType.Regular);
+        _file = await MakeAsync(year, [.. "report.odt"u8], FileType.Regular);
+        FileResult<FileExtent?> extent = await files.Parts.Store.RunAsync<FileExtent?>(tree =>
+            files.Parts.Extents.Find(tree, _file, 2)
+        );
+        _place = extent.Value!.Value.PlaceOf(2 * Block);
+
+        async Task<ulong> MakeAsync(ulong directory, byte[] name, FileType type)
+        {
+            ulong file = (
+                await files.Names.CreateAsync(FileCaller.Root, directory, name, new(type, NewAttributes.None))
+            )
+                .Value
+                .File
+                .Number;
+            if (type == FileType.Regular)
+            {
+                BufferSegment data = ShareDisk.Rent(5 * Block);
+                new Random((int)file).NextBytes(data.Span);
+                Assert.True((await files.Writes.WriteAsync(new(FileCaller.Root, file), 0, data)).IsOk);
+                data.Buffer!.Release();
+            }
+
+            return file;
+        }
+    }
+}
