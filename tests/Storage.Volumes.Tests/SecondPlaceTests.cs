@@ -91,6 +91,16 @@ public sealed class SecondPlaceTests
         });
 
     [Fact]
+    public void AProcessThatHasNoMapYetDoesNotTakeALostHeaderForARemovedOne() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            VolumeInfo info = await Store.GetAsync(s_disk);
+            await LoseAsync(info.HeaderObject);
+            Assert.Equal(s_disk, (await _world.NewStore().Lookup.FindAsync(info.Uuid, default))?.Info.Name);
+        });
+
+    [Fact]
     public void ANameIsNotGivenAwayWhileTheDirectoryIsLost() =>
         _world.Run(async () =>
         {

@@ -53,9 +53,9 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
         OperationContext context,
         CancellationToken cancellation = default
     ) =>
-        IsRecord(objectName) && operation.DataLength == 0 && !IsWrapped(operation)
-            ? RunAsync(new Call(pool, objectName, operation, context, cancellation))
-            : Inner.ExecuteAsync(pool, objectName, operation, context, cancellation);
+        Map is null ? RunWithMapAsync(new Call(pool, objectName, operation, context, cancellation))
+        : IsOnRecord(objectName, operation) ? RunAsync(new Call(pool, objectName, operation, context, cancellation))
+        : Inner.ExecuteAsync(pool, objectName, operation, context, cancellation);
 
     /// <inheritdoc cref="RecordPlaces.RepairAsync"/>
     public ValueTask RepairAsync(long pool, string record, CancellationToken cancellation, bool withEntries = true)
@@ -115,6 +115,9 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
         return OperationResult.Create(result.Result, result.Version, count, steps.WrittenSpan, result.AllData);
     }
 
+    private bool IsOnRecord(string name, ObjectOperation operation) =>
+        IsRecord(name) && operation.DataLength == 0 && !IsWrapped(operation);
+
     private bool IsRecord(string name) =>
         IsOn
         && (
@@ -130,6 +133,13 @@ internal sealed class SecondPlaceClient(VolumeStore store, IObjectClient inner) 
 
     private ValueTask<OperationResult> SendAsync(Call call, ObjectOperation operation, string? name = null) =>
         Inner.ExecuteAsync(call.Pool, name ?? call.Name, operation, call.Context, call.Cancellation);
+
+    // Only the map tells whether there are second places.
+    private async ValueTask<OperationResult> RunWithMapAsync(Call call)
+    {
+        await WaitForMapAsync(Epoch.None, call.Cancellation);
+        return await (IsOnRecord(call.Name, call.Operation) ? RunAsync(call) : SendAsync(call, call.Operation));
+    }
 
     private async ValueTask<OperationResult> RunAsync(Call call)
     {
