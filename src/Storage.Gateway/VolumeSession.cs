@@ -90,6 +90,9 @@ public sealed class VolumeSession : IDisposable
     /// <summary>The volume was removed, or this gateway was fenced. Only a new session can use it again.</summary>
     public bool IsLost => _open?.Volume.IsLost == true;
 
+    /// <summary>The session was ended because another gateway has written while this one was silent.</summary>
+    public bool WasPassedOver => _open?.LateWrites.HasDropped == true;
+
     /// <summary>The volume's lock was taken away by force, so no write of this session succeeds any more.</summary>
     public bool HasLostLock => _open?.Volume.Lock?.State == VolumeLockState.Lost;
 

@@ -18,6 +18,9 @@ internal sealed class LateWrites(OpenVolume open, VolumeGateway registry)
     private VolumeSession[] _doubted = [];
     private long _passedOverAt;
 
+    /// <summary>It has ended the volume's connections.</summary>
+    public bool HasDropped { get; private set; }
+
     /// <summary>Another gateway has written while this one was silent.</summary>
     public void OnPassedOver()
     {
@@ -67,6 +70,7 @@ internal sealed class LateWrites(OpenVolume open, VolumeGateway registry)
         if (!open.Volume.IsLost)
         {
             registry.Warn($"the clients of volume {open.Volume.Info.Name} have to connect again: {reason}");
+            HasDropped = true;
             open.Fail();
             LockWaiters.Drop(open.Volume.Lock!);
         }

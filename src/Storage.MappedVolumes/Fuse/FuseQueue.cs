@@ -8,23 +8,31 @@ namespace Storage.MappedVolumes.Fuse;
 /// unexpected exception ends the loop and the process, and the next server gets the unanswered requests. Used on the
 /// loop.
 /// </summary>
-/// <param name="loop">The loop of the channel and the session.</param>
-/// <param name="channel">Takes the answers.</param>
-/// <param name="session">The volume.</param>
-/// <param name="blockSize">The file's size is a multiple of so many bytes.</param>
-internal sealed class FuseQueue(IEventLoop loop, IFuseChannel channel, VolumeSession session, int blockSize)
+internal sealed class FuseQueue
 {
+    private readonly int _blockSize;
     private readonly Spares<FuseRequest> _spares = new();
     private TaskCompletionSource? _drained;
     private int _underWay;
 
-    public IEventLoop Loop => loop;
+    /// <summary>Creates the queue.</summary>
+    /// <param name="loop">The loop of the channel and the session.</param>
+    /// <param name="channel">Takes the answers.</param>
+    /// <param name="session">The volume.</param>
+    /// <param name="blockSize">The file's size is a multiple of so many bytes.</param>
+    public FuseQueue(IEventLoop loop, IFuseChannel channel, VolumeSession session, int blockSize)
+    {
+        (Loop, Channel, Session, _blockSize) = (loop, channel, session, blockSize);
+        session.Failed += () => DrainAsync().Watch(); // the next server knows whether the requests have to fail
+    }
 
-    public IFuseChannel Channel => channel;
+    public IEventLoop Loop { get; }
 
-    public VolumeSession Session => session;
+    public IFuseChannel Channel { get; }
 
-    private long Size => session.Size - (session.Size % blockSize);
+    public VolumeSession Session { get; }
+
+    private long Size => Session.Size - (Session.Size % _blockSize);
 
     /// <summary>Answers a request, now or later, and releases its payload.</summary>
     public void Take(in FuseCall call)
@@ -44,11 +52,11 @@ internal sealed class FuseQueue(IEventLoop loop, IFuseChannel channel, VolumeSes
             case FuseOperation.Forget or FuseOperation.BatchForget or FuseOperation.Interrupt:
                 break; // these get no answer
             case FuseOperation.Malformed:
-                channel.Send(call.Id, -IoError.InvalidArgument, []);
+                Channel.Send(call.Id, -IoError.InvalidArgument, []);
                 break;
             default:
                 byte[]? answer = Describe(call);
-                channel.Send(call.Id, answer is null ? -IoError.NotImplemented : 0, answer);
+                Channel.Send(call.Id, answer is null ? -IoError.NotImplemented : 0, answer);
                 break;
         }
     }
@@ -70,7 +78,7 @@ internal sealed class FuseQueue(IEventLoop loop, IFuseChannel channel, VolumeSes
     {
         if (error != 0 && _drained is null)
         {
-            channel.Send(id, -error, []);
+            Channel.Send(id, -error, []);
         }
 
         _spares.Return(request);

@@ -104,6 +104,10 @@ internal sealed record MapStatus
     /// been none.</summary>
     public long? AttachedSince { get; init; }
 
+    /// <summary>Set by a server that has ended because the volume's header was restored, until the next one serves.
+    /// </summary>
+    public ulong? Restoration { get; init; }
+
     /// <summary>The NVMe subsystem.</summary>
     public string? Subsystem { get; init; }
 

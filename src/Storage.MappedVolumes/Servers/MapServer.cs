@@ -204,6 +204,11 @@ public sealed class MapServer
                     throw new MapException(MapProblem.Failed, failure);
                 }
 
+                if (_map.Status.Restoration is { } restoration)
+                {
+                    await volume.ExpectUntouchedAsync(restoration, _signalled);
+                }
+
                 await ServeAsync(loop, await _kernel.ServeAsync(loop, _map, volume), volume);
                 comesBack = !_map.IsStopping && volume.Failure is null;
             }
@@ -239,11 +244,7 @@ public sealed class MapServer
             await Task.Delay(s_poll, loop.TimeProvider);
         }
 
-        string? failure = volume.Failure;
-        if (failure is not null)
-        {
-            Fail(failure);
-        }
+        bool hasFailed = await NoteFailureAsync(volume);
 
         // Requests that do not end in time are sent to the next server, which fences this one before it writes.
         if (await Task.WhenAny(disk.DrainAsync(), Task.Delay(StopLimit)) is var first && first.IsFaulted)
@@ -252,10 +253,27 @@ public sealed class MapServer
         }
 
         // The last requests may have been the first to find that this machine was fenced.
-        if (failure is null && volume.Failure is { } late)
+        if (!hasFailed)
         {
-            Fail(late);
+            await NoteFailureAsync(volume);
         }
+    }
+
+    // True if the map has failed for good.
+    private async Task<bool> NoteFailureAsync(ServedVolume volume)
+    {
+        if (await volume.TryLeaveRestoredHeaderAsync(_signalled) is { } restoration)
+        {
+            _map.Status = _map.Status with { Restoration = restoration };
+        }
+
+        if (volume.Failure is not { } failure)
+        {
+            return false;
+        }
+
+        Fail(failure);
+        return true;
     }
 
     // A volume may also be attached after it was mapped.

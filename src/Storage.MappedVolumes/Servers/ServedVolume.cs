@@ -9,17 +9,22 @@ namespace Storage.MappedVolumes.Servers;
 /// attachments and the lock hold as at any gateway. Used on the store's loop.</summary>
 internal sealed class ServedVolume : IVolumeProvider
 {
+    private const string MapAgain = ": unmount and unmap it, and map it again";
+
     private readonly MapRecord _record;
     private readonly Initiator _initiator;
     private readonly List<VolumeSession> _others = [];
     private string? _revocation;
     private long? _attachedSince;
+    private VolumeInfo? _beforeFailure; // null unless a restored header may be the cause
+    private bool _hasLeftRestoredHeader;
 
     private ServedVolume(GatewayCore core, MapRecord record, Initiator initiator, VolumeSession session)
     {
         (Core, _record, _initiator, Session) = (core, record, initiator, session);
         session.Revoked += reason => _revocation = reason;
         session.ReconnectAsked += () => WasAskedToReopen = true;
+        session.Failed += () => _beforeFailure ??= session.HasLostLock || session.WasPassedOver ? null : session.Info;
     }
 
     public VolumeSession Session { get; }
@@ -34,10 +39,12 @@ internal sealed class ServedVolume : IVolumeProvider
     public string? Failure =>
         _revocation
         ?? (
-            Session.IsLost || Session.HasLostLock
-                ? $"this machine was fenced from volume {_record.Volume}, or the volume was removed"
+            Session.WasPassedOver
+                ? $"another machine has written to volume {_record.Volume} while this one did not answer{MapAgain}"
+            : (Session.IsLost || Session.HasLostLock) && !_hasLeftRestoredHeader
+                ? $"this machine was fenced from volume {_record.Volume}, or the volume was removed{MapAgain}"
             : _attachedSince is { } since && !Attachments.Any(record => record.SinceUnixMilliseconds == since)
-                ? $"volume {_record.Volume} was detached from this machine while it was mapped"
+                ? $"volume {_record.Volume} was detached from this machine while it was mapped{MapAgain}"
             : null
         );
 
@@ -101,6 +108,49 @@ internal sealed class ServedVolume : IVolumeProvider
     /// <returns>That time; null if the volume is not attached to this machine.</returns>
     public long? BindToAttachment(long? since) =>
         _attachedSince = since ?? Attachments.FirstOrDefault()?.SinceUnixMilliseconds;
+
+    /// <summary>Takes the <see cref="Failure"/> back if its only cause is that the volume's header was restored. This
+    /// server is fenced then, so that none of its writes lands after the next server has repeated them.</summary>
+    /// <returns>What the next server has to give to <see cref="ExpectUntouchedAsync"/>; otherwise null.</returns>
+    public async Task<ulong?> TryLeaveRestoredHeaderAsync(CancellationToken cancellation)
+    {
+        if (_beforeFailure is not { } before || _hasLeftRestoredHeader)
+        {
+            return null;
+        }
+
+        try
+        {
+            var headers = new RestoredHeaders(Core.Store);
+            ulong? restoration = await headers.FenceIfRestoredAsync(before, Session.LockOwner, cancellation);
+            _hasLeftRestoredHeader = restoration is not null;
+            return restoration;
+        }
+        catch (Exception e) when (ClusterFailure.Is(e))
+        {
+            MapServer.Log($"the mapping cannot go on: {e.Message}");
+            return null;
+        }
+    }
+
+    /// <summary>Refuses to serve a volume that others may have changed while its header did not list this machine.
+    /// </summary>
+    /// <exception cref="MapException">They may have.</exception>
+    public async Task ExpectUntouchedAsync(ulong restoration, CancellationToken cancellation)
+    {
+        var headers = new RestoredHeaders(Core.Store);
+        if (
+            _record.SnapshotId == 0
+            && !await headers.IsUntouchedAsync(Session.Info, restoration, _record.GatewayName!, cancellation)
+        )
+        {
+            throw new MapException(
+                MapProblem.Failed,
+                $"the header of volume {_record.Volume} was lost and restored, and a command or another machine has "
+                    + $"used the volume since{MapAgain}"
+            );
+        }
+    }
 
     /// <summary>Opens one more session of the volume, whatever name is asked for.</summary>
     public async ValueTask<VolumeSession> OpenAsync(string name, Initiator initiator, CancellationToken cancellation)

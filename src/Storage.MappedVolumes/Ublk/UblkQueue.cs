@@ -30,6 +30,7 @@ internal sealed class UblkQueue
         (Loop, _channel, Session) = (loop, channel, session);
         _requests = [.. Enumerable.Range(0, channel.Depth).Select(tag => new UblkRequest(this, tag))];
         channel.Completed = OnCompleted;
+        session?.Failed += () => DrainAsync().Watch(); // the next server knows whether the requests have to fail
         for (int tag = 0; tag < channel.Depth; tag++)
         {
             channel.Submit(UblkCommand.Fetch, tag, 0, 0);

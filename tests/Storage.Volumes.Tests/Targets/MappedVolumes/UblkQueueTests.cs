@@ -1,8 +1,10 @@
 using System.Runtime.CompilerServices;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.MappedVolumes;
 using Storage.MappedVolumes.Records;
 using Storage.MappedVolumes.Servers;
+using Storage.Messaging;
 using Storage.Tests.Kit.Block;
 using Storage.Ublk;
 using Storage.Volumes;
@@ -154,6 +156,96 @@ public sealed class UblkQueueTests
             Assert.Equal(77, await _world.ReadAsync("disk"));
         });
 
+    [Theory]
+    [InlineData("nothing")]
+    [InlineData("rollback")]
+    [InlineData("writer")]
+    [InlineData("second loss")]
+    public void AfterItsHeaderWasRestoredAMapGoesOnUnlessSomethingHasHappenedMeanwhile(string meanwhile) =>
+        _world.Run(async () =>
+        {
+            MapRecord record = await CreateAsync();
+            await _world.Store.CreateSnapshotAsync(Name("disk@s"));
+            await _world.Store.RollBackAsync(Name("disk@s")); // an earlier command does not count
+            var arrival = new TaskCompletionSource();
+            bool isSlow = false;
+            (FakeUblkDriver old, _, ServedVolume first) = await ServeAsync(
+                record,
+                _world.NewStore(
+                    before: (name, _) =>
+                        isSlow && VolumeObjects.TryParseData(name, out ulong _) ? arrival.Task : Task.CompletedTask
+                )
+            );
+            await old.SendAsync(UblkOperation.Write, 0, 512, Noise(512));
+            isSlow = true;
+            Task<int> late = old.SendAsync(UblkOperation.Write, 0, 512, Noise(512));
+            await LoseHeaderAsync();
+            while (first.Failure is null)
+            {
+                await PauseAsync();
+            }
+
+            Task<int> later = old.SendAsync(UblkOperation.Read, 0, 512, new byte[512]);
+            ulong restoration = Assert.NotNull(await first.TryLeaveRestoredHeaderAsync(default));
+            Assert.Null(first.Failure);
+            first.Close(comesBack: true);
+            await (
+                meanwhile switch
+                {
+                    "rollback" => _world.Store.RollBackAsync(Name("disk@s")).AsTask(),
+                    "writer" => WriteElsewhereAsync(record),
+                    "second loss" => LoseHeaderAsync(),
+                    _ => Task.CompletedTask,
+                }
+            );
+
+            (FakeUblkDriver kernel, _, ServedVolume next) = await ServeAsync(record);
+            if (meanwhile != "nothing")
+            {
+                await Assert.ThrowsAsync<MapException>(() => next.ExpectUntouchedAsync(restoration, default));
+                return;
+            }
+
+            await next.ExpectUntouchedAsync(restoration, default);
+            byte[] data = Noise(512);
+            Assert.Equal(512, await kernel.SendAsync(UblkOperation.Write, 0, 512, data));
+            arrival.SetResult();
+            await PauseAsync();
+            Assert.Equal(data, await ReadAsync(kernel, 0, 512));
+            Assert.False(late.IsCompleted || later.IsCompleted); // the kernel keeps them, and has seen no error
+        });
+
+    [Fact]
+    public void AMapThatWasSilentWhileAnotherMachineWroteFailsAndSaysWhy() =>
+        _world.Run(async () =>
+        {
+            MapRecord record = await CreateAsync();
+            var thaw = new TaskCompletionSource();
+            bool isFrozen = false;
+            (FakeUblkDriver kernel, _, ServedVolume volume) = await ServeAsync(
+                record,
+                _world.NewStore(before: (_, _) => isFrozen ? thaw.Task : Task.CompletedTask, times: new())
+            );
+            await ReadAsync(kernel, 0, 512);
+            isFrozen = true;
+            await Task.Delay(TimeSpan.FromSeconds(10), _world.Store.Time);
+            (FakeUblkDriver other, byte[] data) = await WriteElsewhereAsync(record);
+            thaw.SetResult();
+            _ = kernel.SendAsync(UblkOperation.Write, 0, 512, Noise(512));
+            while (volume.Failure is null)
+            {
+                await PauseAsync();
+            }
+
+            Assert.Null(await volume.TryLeaveRestoredHeaderAsync(default));
+            Assert.Equal(
+                "another machine has written to volume pool/disk while this one did not answer: unmount and unmap it, "
+                    + "and map it again",
+                volume.Failure
+            );
+            Assert.Equal(data, await ReadAsync(other, 0, 512));
+        });
+
     [Fact]
     public void EverySessionOfASnapshotsServerReadsTheSnapshot() =>
         _world.Run(async () =>
@@ -202,6 +294,30 @@ public sealed class UblkQueueTests
         return data;
     }
 
+    private async Task LoseHeaderAsync()
+    {
+        VolumeInfo info = await _world.Store.GetAsync(Name("disk"));
+        var remove = new ObjectOperation().Add(OperationCode.Remove);
+        Assert.Equal(
+            ResultCode.Ok,
+            await _world.Cluster.Client.TryRunAsync(info.PoolId, info.HeaderObject, remove, default)
+        );
+    }
+
+    private async Task<(FakeUblkDriver Kernel, byte[] Data)> WriteElsewhereAsync(MapRecord record)
+    {
+        (FakeUblkDriver kernel, _, _) = await ServeAsync(
+            record with
+            {
+                GatewayName = "map at other",
+            },
+            _world.NewStore(times: new())
+        );
+        byte[] data = Noise(512);
+        Assert.Equal(512, await kernel.SendAsync(UblkOperation.Write, 0, 512, data));
+        return (kernel, data);
+    }
+
     private Task PauseAsync() => Task.Delay(TimeSpan.FromSeconds(1), _world.Store.Time);
 
     private byte[] Noise(int length)
@@ -225,9 +341,12 @@ public sealed class UblkQueueTests
         };
     }
 
-    private async Task<(FakeUblkDriver Kernel, UblkQueue Queue, ServedVolume Volume)> ServeAsync(MapRecord record)
+    private async Task<(FakeUblkDriver Kernel, UblkQueue Queue, ServedVolume Volume)> ServeAsync(
+        MapRecord record,
+        VolumeStore? store = null
+    )
     {
-        ServedVolume volume = await ServedVolume.OpenAsync(_world.NewStore(), record, null, null, default);
+        ServedVolume volume = await ServedVolume.OpenAsync(store ?? _world.NewStore(), record, null, null, default);
         var kernel = new FakeUblkDriver(_world.Cluster.Loop, depth: 3);
         return (kernel, new UblkQueue(_world.Cluster.Loop, kernel, volume.Session), volume);
     }
