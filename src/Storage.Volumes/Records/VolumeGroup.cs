@@ -13,7 +13,7 @@ public readonly record struct VolumeGroupMember(long PoolId, string VolumeId);
 /// instant.</summary>
 /// <param name="Name">The snapshots' name.</param>
 /// <param name="CreatedUnixMilliseconds">When it was taken.</param>
-/// <param name="IsWhole">False while it is being taken, or if that was interrupted.</param>
+/// <param name="IsWhole">False while it is being taken or removed, or if that was interrupted.</param>
 /// <param name="Parts">The volumes' snapshots by their ids.</param>
 public sealed record VolumeGroupSnapshot(
     string Name,
@@ -58,7 +58,9 @@ public sealed record VolumeGroup(
     internal VolumeGroup With(VolumeGroupSnapshot snapshot) =>
         this with
         {
-            Snapshots = [.. Snapshots.Where(one => one.Name != snapshot.Name), snapshot],
+            Snapshots = Find(snapshot.Name) is null
+                ? [.. Snapshots, snapshot]
+                : [.. Snapshots.Select(one => one.Name == snapshot.Name ? snapshot : one)],
         };
 
     internal VolumeGroup Without(string snapshot) =>

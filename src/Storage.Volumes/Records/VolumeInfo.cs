@@ -120,6 +120,13 @@ public sealed record VolumeInfo(
     /// <summary>See <see cref="VolumeRollbacks.NoteAttribute"/>; empty for none.</summary>
     internal string RollbackNote { get; init; } = "";
 
+    /// <summary>The size to which a shrink has begun to cut it (<see cref="VolumeResizer.ShrinkAttribute"/>); null if
+    /// none has.</summary>
+    internal long? ShrinkingTo { get; init; }
+
+    /// <summary>The last sign of life of a flattening (<see cref="FlatteningMark"/>); 0 if none has begun.</summary>
+    internal ulong FlatteningBeat { get; init; }
+
     /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
     internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;
 

@@ -31,6 +31,7 @@ internal sealed class RecordChange
         UnflushedMark.Attribute,
         AnnouncedPath.Attribute,
         BusyHosts.Attribute,
+        FlatteningMark.Attribute,
         SecondPlace.VouchedAttribute,
         UnsavedEntriesAttribute,
     ];

@@ -59,18 +59,29 @@ public sealed class CloneFlattener(VolumeStore store)
                 continue;
             }
 
-            bool hasPast = before.Snapshots.All.Any(snapshot => snapshot.ParentOverlap > 0);
-            if (before.Parent is null || (hasPast && before.Parent.IsOwnCopy && before.Parent.PoolId == before.PoolId))
+            if (IsFlat(before))
             {
                 return before;
             }
 
             VolumeParent? next = null;
-            if (hasPast)
+            var mark = new FlatteningMark(store, before);
+            if (HasPast(before))
             {
-                next = await CopyParentAsync(before, progress, cancellation);
+                // Half a copy of the parent takes room, and serves nobody.
+                next = await mark.KeepDuringAsync(
+                    () => CopyParentAsync(before, progress, cancellation),
+                    canBeGivenUp: false,
+                    cancellation
+                );
             }
-            else if (!await TryFillAsync(volume, progress, cancellation))
+            else if (
+                !await mark.KeepDuringAsync(
+                    () => TryFillAsync(volume, progress, cancellation),
+                    canBeGivenUp: true,
+                    cancellation
+                )
+            )
             {
                 continue;
             }
@@ -81,7 +92,7 @@ public sealed class CloneFlattener(VolumeStore store)
             store.Guards.RefuseUnlessWhole(now);
             if (
                 now.Parent is { } same
-                && (same with { Overlap = 0 }) == (before.Parent with { Overlap = 0 })
+                && (same with { Overlap = 0 }) == (before.Parent! with { Overlap = 0 })
                 && (next is not null || now.Snapshots.Newest == before.Snapshots.Newest)
             )
             {
@@ -92,6 +103,7 @@ public sealed class CloneFlattener(VolumeStore store)
                     {
                         Parent = next is null ? null : next with { Overlap = same.Overlap },
                         FormerParent = same,
+                        FlatteningBeat = 0,
                     },
                     cancellation,
                     unlessCommand: true
@@ -107,6 +119,12 @@ public sealed class CloneFlattener(VolumeStore store)
         await store.RefreshAsync(volume, cancellation);
         await (volume.Info.FormerParent is null ? default : LeaveFormerParentAsync(volume, cancellation));
     }
+
+    /// <summary>Whether a flattening would find nothing to copy.</summary>
+    internal static bool IsFlat(VolumeInfo clone) =>
+        clone.Parent is null || (HasPast(clone) && clone.Parent.IsOwnCopy && clone.Parent.PoolId == clone.PoolId);
+
+    private static bool HasPast(VolumeInfo clone) => clone.Snapshots.All.Any(snapshot => snapshot.ParentOverlap > 0);
 
     // False if the clone was shrunk or rolled back meanwhile: then the parent shows less of it, or more.
     private async ValueTask<bool> TryFillAsync(Volume clone, Action<double>? progress, CancellationToken cancellation)

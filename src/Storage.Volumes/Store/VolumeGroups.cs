@@ -323,12 +323,28 @@ public sealed class VolumeGroups(VolumeStore store)
         string wanted = VolumeGuards.NeedSnapshot(name);
         VolumeGroupSnapshot known = (await GetGroupAsync(name, cancellation)).Find(wanted)
             ?? throw NoGroupSnapshot(name);
-        if (CheckVolume is not null)
-        {
-            await ReadPartsAsync(known, cancellation); // so that a refusal comes before the first part is removed
-        }
 
-        await RemovePartsAsync(name, known, cancellation);
+        // This also lets a refusal of CheckVolume come before the first part is removed.
+        int parts = (await ReadPartsAsync(known, cancellation)).Count;
+
+        // The record of a removal that is killed then shows that parts may be missing.
+        VolumeGroupSnapshot begun = known with { IsWhole = false };
+        bool wasWhole = known.IsWhole && await TryReplaceSnapshotAsync(name, known, begun, cancellation);
+        try
+        {
+            await RemovePartsAsync(name, known, cancellation);
+        }
+        catch (VolumeException) when (wasWhole)
+        {
+            if (
+                (await ReadPartsAsync(known, cancellation)).Count(one => one.Part.State == SnapshotState.Ready) == parts
+            )
+            {
+                await TryReplaceSnapshotAsync(name, begun, known, cancellation); // a refusal changes nothing
+            }
+
+            throw;
+        }
     }
 
     // The command that began the snapshot may be alive. So its record is changed first: it then cannot declare a

@@ -77,6 +77,8 @@ public sealed class VolumeHeaders(VolumeStore store)
             FormerPlaces = FormerPlaces.Decode(attributes.GetValueOrDefault(FormerPlaces.Attribute)),
             State = VolumeState.Decode(attributes),
             RollbackNote = Encoding.UTF8.GetString(attributes.GetValueOrDefault(VolumeRollbacks.NoteAttribute) ?? []),
+            ShrinkingTo = VolumeResizer.DecodeShrink(attributes.GetValueOrDefault(VolumeResizer.ShrinkAttribute)),
+            FlatteningBeat = HeaderNumber.Decode(attributes.GetValueOrDefault(FlatteningMark.Attribute)),
         };
         TenantHeaders.Check(info, attributes, store.Client.Map);
         return info;
@@ -251,6 +253,16 @@ public sealed class VolumeHeaders(VolumeStore store)
         if (before.FormerParent != after.FormerParent)
         {
             Put(operation, VolumeParent.FormerAttribute, VolumeParent.Encode(after.FormerParent));
+        }
+
+        if (before.ShrinkingTo != after.ShrinkingTo)
+        {
+            Put(operation, VolumeResizer.ShrinkAttribute, VolumeResizer.EncodeShrink(after.ShrinkingTo));
+        }
+
+        if (before.FlatteningBeat != after.FlatteningBeat)
+        {
+            Put(operation, FlatteningMark.Attribute, HeaderNumber.Encode(after.FlatteningBeat));
         }
 
         if (before.State != after.State)

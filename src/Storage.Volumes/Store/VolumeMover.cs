@@ -352,6 +352,11 @@ public sealed class VolumeMover(VolumeStore store)
         VolumeHeaders.Put(operation, VolumeInfo.CacheAttribute, HeaderNumber.Encode((ulong)from.CacheBytes));
         VolumeHeaders.Put(operation, ReservationRecord.Attribute, from.PackedReservations.ToArray());
         VolumeHeaders.Put(operation, VolumeInfo.MovedFromAttribute, Encoding.UTF8.GetBytes(from.Place.ToString()));
+        if (from.ShrinkingTo is not null)
+        {
+            VolumeHeaders.Put(operation, VolumeResizer.ShrinkAttribute, VolumeResizer.EncodeShrink(from.ShrinkingTo));
+        }
+
         if (from.PackedGuestMarks is { } marks)
         {
             VolumeHeaders.Put(operation, GuestMarks.Attribute, marks);

@@ -7,7 +7,16 @@ namespace Storage.Volumes;
 /// <summary>Grows and shrinks volumes.</summary>
 public sealed class VolumeResizer(VolumeStore store)
 {
+    /// <summary>The header's attribute while a shrink removes data: the new size plus one, u64. It goes with the next
+    /// resize, also one to the same size, or rollback.</summary>
+    internal const string ShrinkAttribute = "shrinking_to";
+
     private const int MostAttempts = 5;
+
+    internal static byte[] EncodeShrink(long? size) => HeaderNumber.Encode((ulong)(size + 1 ?? 0));
+
+    internal static long? DecodeShrink(byte[]? value) =>
+        HeaderNumber.Decode(value) is > 0 and <= VolumeInfo.LargestSize and var number ? (long)number - 1 : null;
 
     /// <inheritdoc cref="VolumeStore.ResizeAsync"/>
     internal async ValueTask<VolumeInfo> ResizeAsync(
@@ -79,7 +88,7 @@ public sealed class VolumeResizer(VolumeStore store)
             await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, info), info.Name, cancellation);
         }
 
-        VolumeInfo after = info with { Size = size };
+        VolumeInfo after = info with { Size = size, ShrinkingTo = null };
         await store.Namespaces.GrowInNamespaceAsync(after, cancellation);
         after = await store.Headers.ReplaceHeaderAsync(info, after, null, cancellation, unlessCommand: true);
         await store.Openers.AnnounceChangeAsync(after, cancellation);
@@ -100,6 +109,12 @@ public sealed class VolumeResizer(VolumeStore store)
                 if (size > volume.Size)
                 {
                     await store.Namespaces.GrowInNamespaceAsync(volume.Info with { Size = size }, cancellation);
+                }
+
+                if (size < volume.Size && store.Places.IsOn) // older OSDs refuse it to tenants
+                {
+                    await ChangeAsync(volume, info => info with { ShrinkingTo = size }, cancellation);
+                    await store.RefreshAsync(volume, cancellation);
                 }
 
                 try
@@ -129,27 +144,23 @@ public sealed class VolumeResizer(VolumeStore store)
         // Before the header changes: if it were after, a crash in between and a later growth would bring old data back.
         await store.Objects.TrimAsync(volume, size, cancellation);
 
-        // The data is gone, so this must not be refused. The lock does not keep others from changing the header: they
-        // may clone or remove a snapshot meanwhile.
+        return await ChangeAsync(volume, info => info with { Size = size, ShrinkingTo = null }, cancellation);
+    }
+
+    // This must not be refused once data is gone. The lock does not keep others from changing the header: they may
+    // clone or remove a snapshot meanwhile.
+    private async ValueTask<VolumeInfo> ChangeAsync(
+        Volume volume,
+        Func<VolumeInfo, VolumeInfo> change,
+        CancellationToken cancellation
+    )
+    {
         VolumeInfo info = volume.Info;
-        while (
-            !await store.Headers.TryReplaceHeaderAsync(
-                info,
-                info with
-                {
-                    Size = size,
-                },
-                cancellation,
-                volume.Maintenance
-            )
-        )
+        while (!await store.Headers.TryReplaceHeaderAsync(info, change(info), cancellation, volume.Maintenance))
         {
             info = await store.Headers.RereadAsync(info, cancellation);
         }
 
-        return info with
-        {
-            Size = size,
-        };
+        return change(info);
     }
 }

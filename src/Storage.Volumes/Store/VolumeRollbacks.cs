@@ -250,6 +250,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
                 info with
                 {
                     Size = snapshot.Size,
+                    ShrinkingTo = null,
                     Parent = SnapshotViews.ParentAt(info, snapshot),
                     ShareGeneration = info.NextShareGeneration,
                     State = VolumeState.Idle,

@@ -41,6 +41,7 @@ public sealed class VolumeUpkeep(VolumeStore store, Action<string> inform)
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         var round = new VolumeRound(failed);
         var found = new List<NamedHeader>();
+        var groups = new List<(long Pool, VolumeGroup Group)>();
         var read = new HashSet<long>();
         HashSet<VolumePlace> withoutKeys = [];
         using var pools = new PoolRound(store, PoolRound.ChorePatience);
@@ -48,7 +49,7 @@ public sealed class VolumeUpkeep(VolumeStore store, Action<string> inform)
         {
             await round.TryAsync($"the volumes of pool {pool.Name} were not read", async () =>
             {
-                List<NamedHeader> headers = await ReadAsync(pools.Store, pool, cancellation);
+                List<NamedHeader> headers = await ReadAsync(pools.Store, pool, groups, cancellation);
                 found.AddRange(headers);
                 read.Add(pool.Id);
                 if (pools.Store.Places.IsOn)
@@ -63,6 +64,7 @@ public sealed class VolumeUpkeep(VolumeStore store, Action<string> inform)
             _stopped.RunAsync(
                 pools.Store,
                 found,
+                groups,
                 pool => read.Contains(pool) || map.FindPool(pool) is null,
                 cancellation
             )
@@ -72,6 +74,7 @@ public sealed class VolumeUpkeep(VolumeStore store, Action<string> inform)
     private static async Task<List<NamedHeader>> ReadAsync(
         VolumeStore volumes,
         PoolInfo pool,
+        List<(long Pool, VolumeGroup Group)> groups,
         CancellationToken cancellation
     )
     {
@@ -89,6 +92,13 @@ public sealed class VolumeUpkeep(VolumeStore store, Action<string> inform)
             var key = new VolumeName(pool.Name, entry.Key);
             try
             {
+                if (entry.Key.StartsWith(VolumeGroup.Keys, StringComparison.Ordinal))
+                {
+                    VolumeName name = key with { Name = entry.Key[VolumeGroup.Keys.Length..] };
+                    groups.Add((pool.Id, VolumeGroup.Decode(name, entry.Value)));
+                    return null;
+                }
+
                 if (VolumeNames.Decode(key, entry.Value) is not { } named)
                 {
                     return null;
@@ -99,7 +109,7 @@ public sealed class VolumeUpkeep(VolumeStore store, Action<string> inform)
             }
             catch (MalformedDataException)
             {
-                return null; // lists of volumes say what is wrong with it
+                return null; // lists of volumes and groups say what is wrong with it
             }
         }
     }
