@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Monitor.Core;
@@ -338,6 +339,67 @@ public sealed class RehearsalTests(ITestOutputHelper output)
                 ["fast/base lost ", "slow/clone  lost"],
                 found.Select(volume => $"{volume.Name} {volume.Header} {volume.Parent}").Order()
             );
+        });
+    }
+
+    [Theory]
+    [InlineData(FormatLevel.SecondPlaces)]
+    [InlineData(FormatLevel.SecondPlaces - 1)]
+    public void AHeaderIsLostOnlyWithAllItsPlaces(byte level)
+    {
+        var world = new VolumeWorld(level);
+        var pool = new PoolInfo
+        {
+            Id = 4,
+            Name = "single",
+            Size = 1,
+            MinSize = 1,
+            PgCount = 8,
+            Application = "block",
+        };
+        world.Cluster.Monitor.ChangeNow(increment => increment.Pools.Add(pool with { Created = increment.Epoch }));
+        world.Cluster.WaitClean();
+        world.Run(async () =>
+        {
+            ClusterMap map = await world.Store.Client.ConfirmMapAsync();
+            var volumes = new List<VolumeInfo>();
+            for (int i = 0; i < 12; i++)
+            {
+                volumes.Add(await world.Store.CreateAsync(new("single", $"v{i}"), 1 << 20));
+            }
+
+            var words = new SortedSet<string>();
+            for (int osd = 0; osd < 3; osd++)
+            {
+                Forecast forecast = Forecast.Make(
+                    ModelCluster.FiguresOf(map, 1 << 20),
+                    new RehearseRequest { Change = $"lose osd {osd}" }
+                );
+                List<HarmedVolume> found = await new HarmedVolumes(world.Store, forecast).FindAsync(default);
+                foreach (VolumeInfo volume in volumes)
+                {
+                    bool isHit = IsLost(volume.HeaderObject) || IsLost(VolumeObjects.Directory);
+                    bool isGone =
+                        level < FormatLevel.SecondPlaces
+                            ? isHit
+                            : IsLost(volume.HeaderObject) && IsLost(SecondPlace.NameFor(volume.HeaderObject));
+                    string word = found.Find(one => one.Name == volume.Name.ToString())?.Header ?? "";
+                    Assert.Equal(
+                        isGone ? "lost"
+                            : isHit ? "waits"
+                            : "",
+                        word
+                    );
+                    words.Add(word);
+                }
+
+                bool IsLost(string name) =>
+                    forecast.Groups.Any(fate =>
+                        fate.Worst == Harm.Lost && fate.Source == ClusterMap.GroupOf(pool, Placement.HashName(name))
+                    );
+            }
+
+            Assert.Equal(level < FormatLevel.SecondPlaces ? ["", "lost"] : ["", "lost", "waits"], words);
         });
     }
 

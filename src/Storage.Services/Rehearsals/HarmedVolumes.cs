@@ -48,7 +48,7 @@ internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
             IReadOnlyList<ListedVolume> listed = await store.Listing.ReadAsync(pool.Name, "", cancellation);
             foreach (VolumeInfo volume in listed.Select(one => one.Info).OfType<VolumeInfo>())
             {
-                Harm header = Worse(HarmOf(pool, volume.HeaderObject), HarmOf(pool, VolumeObjects.Directory));
+                Harm header = Worse(HarmOfHeader(pool, volume), HarmOfDirectory(pool));
                 var row = new HarmedVolume
                 {
                     Name = volume.Name.ToString(),
@@ -78,7 +78,7 @@ internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
                 }
 
                 Harm header =
-                    at is not null && Map.FindPool(at.PoolId) is { } pool ? HarmOf(pool, at.HeaderObject) : Harm.None;
+                    at is not null && Map.FindPool(at.PoolId) is { } pool ? HarmOfHeader(pool, at) : Harm.None;
                 inherited = Worse(inherited, Worse(header, ofData.GetValueOrDefault(place)));
             }
 
@@ -128,6 +128,23 @@ internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
     }
 
     private static Harm Worse(Harm one, Harm other) => one > other ? one : other;
+
+    // A volume is opened by the first place alone. If that is lost, it is restored as soon as its PG serves again.
+    private Harm HarmOfHeader(PoolInfo pool, VolumeInfo volume) =>
+        HarmOf(pool, volume.HeaderObject) is var first
+        && first == Harm.Lost
+        && RestoredHeaders.CanBeRestored(volume)
+        && HarmOf(pool, SecondPlace.NameFor(volume.HeaderObject)) != Harm.Lost
+            ? Harm.Unavailable
+            : first;
+
+    // If both of its places are lost, volumes get their names back from their headers.
+    private Harm HarmOfDirectory(PoolInfo pool) =>
+        HarmOf(pool, VolumeObjects.Directory) is var first
+        && first == Harm.Lost
+        && Map.Level >= FormatLevel.SecondPlaces
+            ? Harm.Unavailable
+            : first;
 
     // Headers lie in the fastest tier, and are found through the directory.
     private Harm HarmOf(PoolInfo pool, string name)
