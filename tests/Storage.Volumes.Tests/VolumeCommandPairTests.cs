@@ -91,6 +91,7 @@ public sealed class VolumeCommandPairTests
             }
         }
 
+        _world.EndProcesses();
         return wasSuspended;
     }
 

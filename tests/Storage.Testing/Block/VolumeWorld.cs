@@ -17,6 +17,7 @@ internal sealed class VolumeWorld
 
     private readonly Random _random = new(5);
     private readonly ClusterAuthority _authority;
+    private readonly List<ObjectClient> _processes = [];
     private ulong _clients = 100;
 
     /// <param name="level">The cluster's format level.</param>
@@ -45,6 +46,7 @@ internal sealed class VolumeWorld
         _authority = new ClusterAuthority(Cluster);
         Cluster.WaitClean();
         Store = NewStore();
+        _processes.Clear();
     }
 
     /// <summary>What stays of a pool's volumes when the last one is gone.</summary>
@@ -100,12 +102,21 @@ internal sealed class VolumeWorld
         VolumeLockTimes? times = null
     )
     {
-        var client = new MortalClient(new WatchedClient(Cluster.NewClient(++_clients), before), _authority, steps);
+        _processes.Add(Cluster.NewClient(++_clients));
+        var client = new MortalClient(new WatchedClient(_processes[^1], before), _authority, steps);
         return new VolumeStore(client, Cluster.Loop.TimeProvider, _random, client)
         {
             LockTimes = times
                 ?? new VolumeLockTimes { Patience = TimeSpan.FromSeconds(1), Renewal = TimeSpan.FromSeconds(0.3) },
         };
+    }
+
+    /// <summary>Ends all processes but that of <see cref="Store"/>. Each one gets every new map for as long as it
+    /// lives, which makes a test with hundreds of them very slow.</summary>
+    public void EndProcesses()
+    {
+        _processes.ForEach(client => client.Dispose());
+        _processes.Clear();
     }
 
     /// <summary>Runs a command that is killed after some steps; true if it has ended before that.</summary>
