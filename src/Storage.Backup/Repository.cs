@@ -105,7 +105,7 @@ public sealed class Repository : IDisposable
     }
 
     /// <summary>Which backups the public lists have. The collection of garbage counts all of them.</summary>
-    public Func<BackupName, bool> Shows { get; set; } = static _ => true;
+    public Func<BackupName, CancellationToken, Task<bool>> Shows { get; set; } = static (_, _) => Task.FromResult(true);
 
     /// <summary>Lists the backups, oldest first.</summary>
     /// <param name="volume">Only this volume's; null for all.</param>
@@ -115,13 +115,13 @@ public sealed class Repository : IDisposable
         // The sessions come second, because one says that it is finishing before it writes its backup.
         List<BackupName> all = await ListAllAsync(cancellation, volume);
         SessionList sessions = await SessionList.ReadAsync(Bucket, cancellation);
-        return
-        [
-            .. all.Where(backup => Shows(backup) && !sessions.IsInDoubt(backup.Session)).OrderBy(backup => backup.Time),
-        ];
+        return await SiftAsync(all.ToAsyncEnumerable(), sessions, cancellation)
+            .OrderBy(backup => backup.Time)
+            .ToListAsync(cancellation);
     }
 
-    /// <summary>Lists backups by volume, and each volume's oldest first. It reads no further than its caller.</summary>
+    /// <summary>Lists backups by volume, and each volume's oldest first. It reads little further than its caller.
+    /// </summary>
     /// <param name="volumes">What the names of their volumes begin with.</param>
     /// <param name="after">The list begins after the backup with this <see cref="BackupName.Key"/>; or empty.</param>
     /// <param name="cancellation">Gives up.</param>
@@ -132,11 +132,28 @@ public sealed class Repository : IDisposable
     )
     {
         SessionList sessions = await SessionList.ReadAsync(Bucket, cancellation);
-        await foreach (string key in Bucket.ListAsync(BackupName.Folder + volumes, after, cancellation))
+        IAsyncEnumerable<string> keys = Bucket.ListAsync(BackupName.Folder + volumes, after, cancellation);
+        await foreach (
+            BackupName name in SiftAsync(keys.Select(BackupName.Parse).OfType<BackupName>(), sessions, cancellation)
+        )
         {
-            if (BackupName.Parse(key) is { } name && Shows(name) && !sessions.IsInDoubt(name.Session))
+            yield return name;
+        }
+    }
+
+    // Several at a time, because Shows may read each one's description.
+    private async IAsyncEnumerable<BackupName> SiftAsync(
+        IAsyncEnumerable<BackupName> backups,
+        SessionList sessions,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        await foreach (BackupName[] some in backups.Where(one => !sessions.IsInDoubt(one.Session)).Chunk(Parallelism))
+        {
+            bool[] areShown = await Task.WhenAll(some.Select(backup => Shows(backup, cancellation)));
+            foreach (BackupName backup in some.Where((_, index) => areShown[index]))
             {
-                yield return name;
+                yield return backup;
             }
         }
     }

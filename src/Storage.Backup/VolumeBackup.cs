@@ -83,6 +83,13 @@ public sealed record VolumeBackup
     /// <summary>Whether an operator has made it, and not a tenant; null in backups of release 1.4 and older.</summary>
     public bool? ByOperator { get; init; }
 
+    /// <summary>The id of the cluster that it was made of; null if that had format level 6 or less.</summary>
+    public Guid? Cluster { get; init; }
+
+    /// <summary>An epoch of that cluster's map in which the volume had its name; null without <see cref="Cluster"/>.
+    /// </summary>
+    public uint? Epoch { get; init; }
+
     /// <summary>The volume's notes when the backup was made; null for none.</summary>
     public IReadOnlyDictionary<string, string>? Notes { get; init; }
 

@@ -193,6 +193,9 @@ public static class FormatLevel
     /// name a disk that fails.</summary>
     public const byte LeftPools = NamedLosses;
 
+    /// <summary>Backups and <see cref="RetiredNames"/> note an epoch, which tells whose a backup is.</summary>
+    public const byte BackupEpochs = NamedLosses;
+
     /// <summary>OSDs exchange disk blocks and guesses of compressed pieces; older ones would take neither.</summary>
     public const byte PackedBlocks = NamedLosses;
 

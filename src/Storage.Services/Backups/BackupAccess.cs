@@ -220,7 +220,18 @@ internal sealed class BackupAccess
                 cancellation,
                 s_keys
             );
-            repository.Shows = backup => !Rights.IsOfFormerHolder(BackupPlace.OfBackedUp(backup.Volume), backup.Time);
+            repository.Shows = (backup, stop) => IsShownAsync(repository, backup, stop);
             return await work(repository);
         });
+
+    private async Task<bool> IsShownAsync(Repository repository, BackupName backup, CancellationToken cancellation)
+    {
+        var place = BackupPlace.OfBackedUp(backup.Volume);
+        return !Rights.HasFormerHolder(place)
+            || (
+                Rights.Has(place, Access.Read)
+                && await BackupOrder.ReadAsync(repository, [backup], static (_, _) => { }, cancellation) is [var read]
+                && !Rights.IsOfFormerHolder(backup, read.Content, Horizon)
+            );
+    }
 }

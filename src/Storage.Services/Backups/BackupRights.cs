@@ -1,3 +1,4 @@
+using Storage.Backup;
 using Storage.Cluster;
 
 namespace Storage.Services;
@@ -32,17 +33,33 @@ internal sealed class BackupRights(Capabilities rights, ClusterMap? map)
         return found!;
     }
 
-    /// <summary>Whether a backup or an image is hidden from the caller, because it was stored while another pool or
-    /// namespace had the name. Who may read a whole pool has had the rights to its former namespaces too.</summary>
+    /// <summary>Whether another pool or namespace has had a name, and what it stored is hidden from the caller.
+    /// </summary>
+    public bool HasFormerHolder(BackupPlace place) => RetirementOf(place) != default;
+
+    /// <summary>Whether something is hidden from the caller, because its date says that it was stored while another
+    /// pool or namespace had the name.</summary>
     public bool IsOfFormerHolder(BackupPlace place, DateTimeOffset stored) =>
-        !IsOperator
-        && map?.FindPool(place.Pool) is { } pool
-        && stored.ToUnixTimeMilliseconds()
-            <= RetiredNames.EndOfFormerHolder(
-                map,
-                pool,
-                Has(place with { Namespace = null }, Access.Read) ? null : place.Namespace
-            );
+        HasFormerHolder(place) && stored.ToUnixTimeMilliseconds() <= RetirementOf(place).Time;
+
+    /// <summary>The same for a backup of a place that <see cref="HasFormerHolder"/>. Its date may be from a wrong
+    /// clock, so epochs decide wherever they can.</summary>
+    /// <param name="name">The backup.</param>
+    /// <param name="content">Its description; null if that is damaged.</param>
+    /// <param name="horizon">A later date is in the future.</param>
+    public bool IsOfFormerHolder(BackupName name, VolumeBackup? content, DateTimeOffset horizon)
+    {
+        var place = BackupPlace.OfBackedUp(name.Volume);
+        Epoch retired = RetirementOf(place).Epoch;
+        return content switch
+        {
+            { Epoch: { } made } when content.Cluster == map?.Fsid => made < retired.Value,
+
+            // It is from before the level at which epochs are noted, and the name was given up after that.
+            { Cluster: null } when retired != default => true,
+            _ => IsOfFormerHolder(place, name.Time) || name.Time > horizon,
+        };
+    }
 
     /// <summary>Whether the caller has an access to the volumes of a pool or namespace.</summary>
     public bool Has(BackupPlace place, Access access) =>
@@ -65,4 +82,14 @@ internal sealed class BackupRights(Capabilities rights, ClusterMap? map)
                     && rights.Items.Any(item => Has(place with { Namespace = item.Namespace }, Access.Read))
                 )
             );
+
+    // Who may read a whole pool has had the rights to its former namespaces too.
+    private Retirement RetirementOf(BackupPlace place) =>
+        !IsOperator && map?.FindPool(place.Pool) is { } pool
+            ? RetiredNames.OfFormerHolder(
+                map,
+                pool,
+                Has(place with { Namespace = null }, Access.Read) ? null : place.Namespace
+            )
+            : default;
 }

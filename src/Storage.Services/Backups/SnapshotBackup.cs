@@ -1,5 +1,6 @@
 using Storage.Backup;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Volumes;
 
 namespace Storage.Services;
@@ -174,6 +175,14 @@ internal sealed class SnapshotBackup(
     )
     {
         VolumeName whole = name with { Snapshot = null };
+
+        // The volume was found under its name before this map, and is again after it. So the epoch lies within the time
+        // in which its pool and its namespace had their names.
+        ClusterMap? map = await loop.RunAsync(async ValueTask<ClusterMap?> () =>
+            store.Client.Map!.Level >= FormatLevel.BackupEpochs
+                ? await store.Client.ConfirmMapAsync(cancellation)
+                : null
+        );
         Volume volume = await loop.RunAsync(() => store.OpenAsync(name, null, cancellation));
         volume.IsBulk = true;
         ExpectId(volume.Info, volumeId);
@@ -226,6 +235,8 @@ internal sealed class SnapshotBackup(
             SnapshotId = snapshot.Id,
             Series = Series,
             ByOperator = access.Rights.IsOperator,
+            Cluster = map?.Fsid,
+            Epoch = map?.Epoch.Value,
             Notes = notes.Count > 0 ? notes : null,
             ReadBytes = readBytes,
             AddedBytes = addedBytes,

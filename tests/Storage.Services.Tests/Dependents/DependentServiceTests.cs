@@ -352,6 +352,67 @@ public sealed class DependentServiceTests : IDisposable
                 );
         });
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void NoClockDecidesWhichBackupsTheNextHolderOfANameGets(bool isPool) =>
+        _world.Run(async () =>
+        {
+            await _world.OpenTargetAsync(Space);
+            await _world.Backups.BackUpAsync(Vm, services: _world.Jobs.Ahead(TimeSpan.FromDays(400)));
+            Assert.Single((await _world.Backups.ListAsync(_world.Tenant)).Backups);
+            await _world.RemoveAsync(Vm);
+            await _world.ChangeAsync(isPool ? ChangeKind.RemovePool : ChangeKind.RemoveNamespace);
+            await _world.ReuseNamesAsync();
+            await _world.OpenTargetAsync(Space);
+            await FailsAsync(ErrorCode.NotFound, _world.Backups.RestoreAsync(Vm, Space + "/back", _world.Tenant));
+
+            Job own = await _world.Backups.BackUpAsync(Vm, services: _world.Jobs.Ahead(TimeSpan.FromDays(-400)));
+            ListBackupsReply seen = await _world.Backups.ListAsync(_world.Tenant);
+            Assert.Equal(own.Backup.Backups.Single().Name, Assert.Single(seen.Backups).Name);
+            Assert.Equal(2, (await _world.Backups.ListAsync()).Backups.Count);
+        });
+
+    // The name was given up on day 10, and today is day 20.
+    [Theory]
+    [InlineData(0u, "old release", 5, true)]
+    [InlineData(0u, "old release", 15, false)]
+    [InlineData(0u, "old release", 25, true)]
+    [InlineData(0u, "this cluster", 5, false)]
+    [InlineData(8u, "old release", 15, true)]
+    [InlineData(8u, "this cluster", 15, true)]
+    [InlineData(7u, "this cluster", 5, false)]
+    [InlineData(7u, "other cluster", 5, true)]
+    [InlineData(8u, "other cluster", 15, false)]
+    [InlineData(8u, "damaged", 15, false)]
+    public void DatesDecideOnlyWhereEpochsCannot(uint retiredIn, string origin, int day, bool isHidden)
+    {
+        ModelCluster cluster = new ModelCluster(1, 3, 1).WithPool("p", "3", 1);
+        string entry = RetiredNames.After(null, 0, DateOf(10).ToUnixTimeMilliseconds(), new Epoch(retiredIn));
+        cluster.Edit(draft => draft.SetConfiguration(RetiredNames.KeyOf("p", "n"), entry));
+        var content = new Backup.VolumeBackup
+        {
+            VolumeId = "id",
+            SnapshotId = 1,
+            Snapshot = "s",
+            Size = 0,
+            Pages = [],
+            Cluster =
+                origin == "old release" ? null
+                : origin == "this cluster" ? cluster.Map.Fsid
+                : Guid.AllBitsSet,
+            Epoch = origin == "old release" ? null : 7,
+        };
+        var rights = new BackupRights(Capabilities.Parse("volumes rw pool=p namespace=n"), cluster.Map);
+
+        Assert.Equal(
+            isHidden,
+            rights.IsOfFormerHolder(new("p/n/vm", DateOf(day), 1), origin == "damaged" ? null : content, DateOf(20))
+        );
+
+        static DateTimeOffset DateOf(int day) => DateTimeOffset.UnixEpoch.AddDays(day);
+    }
+
     [Fact]
     public void APoolThatGetsItsNameBackDoesNotGetTheBackupsOfThoseThatHadItMeanwhile() =>
         _world.Run(async () =>

@@ -54,7 +54,11 @@ internal static class NameRetirement
 
     private static void Note(MapDraft draft, string key, long pool)
     {
-        draft.SetConfiguration(key, RetiredNames.After(draft.GetConfiguration(key), pool, draft.UnixMilliseconds));
+        Epoch epoch = draft.Base.Level >= FormatLevel.BackupEpochs ? draft.Epoch : default;
+        draft.SetConfiguration(
+            key,
+            RetiredNames.After(draft.GetConfiguration(key), pool, draft.UnixMilliseconds, epoch)
+        );
         (string Key, long Time)[] all =
         [
             .. draft
@@ -66,9 +70,13 @@ internal static class NameRetirement
         // Forgetting a name would open its backups. So the oldest time counts for all names from now on.
         if (all.Length >= RetiredNames.Most)
         {
-            (string oldest, long time) = all.MinBy(one => one.Time);
+            string oldest = all.MinBy(one => one.Time).Key;
+            string merged = RetiredNames.Merge(
+                draft.GetConfiguration(RetiredNames.Keys),
+                draft.GetConfiguration(oldest)
+            );
             draft.SetConfiguration(oldest, null);
-            draft.SetConfiguration(RetiredNames.Keys, RetiredNames.After(null, 0, time));
+            draft.SetConfiguration(RetiredNames.Keys, merged);
         }
     }
 }
