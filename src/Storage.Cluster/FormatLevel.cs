@@ -175,7 +175,8 @@ public static class FormatLevel
     public const byte NamedLosses = 7;
 
     /// <summary>A repeated write says by which map it was first sent, which older OSDs would refuse. Monitors name an
-    /// admin request by its sender and content too, so that older ones would not recognise its repetition.</summary>
+    /// admin request by its sender and content too, so that older ones would not recognise its repetition.
+    /// They also count the answers that they have forgotten, and pass a request's age on.</summary>
     public const byte LateRepetitions = NamedLosses;
 
     /// <summary>Shares keep receipts of the calls that have changed them, which an older check would report as damage.

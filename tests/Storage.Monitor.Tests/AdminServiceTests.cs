@@ -104,6 +104,36 @@ public class AdminServiceTests
     }
 
     [Fact]
+    public async Task AnAnswerCountsTheChangesAndARequestThatIsTooOldByThatCountIsRefused()
+    {
+        await using LiveMonitor monitor = await LiveMonitor.StartAsync();
+        using var admin = new AdminClient([monitor.Address, monitor.Address]);
+        using var single = new AdminClient([monitor.Address]);
+        var flag = new OsdFlagRequest { Flag = "noout" };
+        await single.StatusAsync(new StatusRequest());
+        for (int i = 0; i <= Core.MapState.MostAnswers / 2; i++)
+        {
+            await admin.OsdSetFlagAsync(flag);
+            await admin.OsdUnsetFlagAsync(flag);
+        }
+
+        Assert.Equal(StatusCode.DeadlineExceeded, await SendAfterAsync("1"));
+        Assert.Equal(StatusCode.InvalidArgument, await SendAfterAsync("-1"));
+
+        // What this client had heard before all those changes does not make its next request old.
+        using AsyncUnaryCall<ChangeReply> fresh = single.OsdSetFlagAsync(flag);
+        Assert.True((await fresh).Changed);
+        Assert.Equal("1002", (await fresh.ResponseHeadersAsync).GetValue(AdminRequest.ChangesHeader));
+
+        async Task<StatusCode> SendAfterAsync(string count) =>
+            (
+                await Assert.ThrowsAsync<RpcException>(async () =>
+                    await single.OsdSetFlagAsync(flag, new Metadata { { AdminRequest.ChangesHeader, count } })
+                )
+            ).StatusCode;
+    }
+
+    [Fact]
     public async Task EveryMethodOfTheContractIsServed()
     {
         await using LiveMonitor monitor = await LiveMonitor.StartAsync();

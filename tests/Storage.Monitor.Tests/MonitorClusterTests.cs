@@ -5,6 +5,7 @@ using Storage.Consensus;
 using Storage.Messaging;
 using Storage.Messaging.Memory;
 using Storage.Monitor;
+using Storage.Monitor.Core;
 using Storage.Reactor.Virtual;
 using Storage.Rpc.Admin;
 using Storage.Tests.Kit.Reactor;
@@ -406,6 +407,51 @@ public sealed partial class MonitorClusterTests : IDisposable
     }
 
     [Fact]
+    public void ARepetitionIsRecognisedAlthoughEachMonitorAddsSomethingElseToIt()
+    {
+        var sent = new AdminRequest("PoolCreate", new PoolCreateRequest { Name = "vms" }.ToByteArray(), Fsid);
+        AdminRequest amended = sent with { Body = new PoolCreateRequest { Name = "vms", PgNum = 8 }.ToByteArray() };
+
+        Assert.Equal(Send(_nodes[0], sent).ToArray(), Send(_nodes[1], amended).ToArray());
+    }
+
+    [Fact]
+    public void ARequestThatIsTooOldToBeRecognisedFailsInsteadOfRunningTwice()
+    {
+        Node leader = Leader()!;
+        var request = new AdminRequest("OsdSetFlag", new OsdFlagRequest { Flag = "noout" }.ToByteArray(), Fsid)
+        {
+            FirstSentAfter = leader.Daemon!.State.AnswerCount,
+        };
+        byte[] answer = Send(leader, request).ToArray();
+        Change(MapState.MostAnswers); // The first of these finds the flag set, and the last takes it away.
+
+        // Each new leader knows only what the replicated state has kept.
+        Restart(leader);
+        Assert.Equal(answer, Send(Leader()!, request).ToArray());
+        Ask(Leader()!, "OsdSetFlag", new OsdFlagRequest { Flag = "noin" }, ChangeReply.Parser);
+        _nodes.ForEach(Restart);
+
+        foreach (Node node in _nodes)
+        {
+            RefusedException refused = Assert.Throws<RefusedException>(() => Send(node, request));
+            Assert.Equal(RefusalReason.TimedOut, refused.Reason);
+            Assert.Contains("no longer know", refused.Message, StringComparison.Ordinal);
+        }
+
+        // A request that was sent one change later would still be known, so it has not been carried out.
+        AdminRequest later = request with { Id = Guid.AllBitsSet, FirstSentAfter = request.FirstSentAfter + 1 };
+        Assert.True(ChangeReply.Parser.ParseFrom(Send(Leader()!, later).Span).Changed);
+
+        void Restart(Node node)
+        {
+            Kill(node);
+            Start(node);
+            Assert.True(_loop.RunUntil(() => Leader() is not null, TimeSpan.FromSeconds(10)));
+        }
+    }
+
+    [Fact]
     public void WhoMayOnlyReadChangesNothingThroughAnyMonitor()
     {
         Principal auditor = NewAuditor();
@@ -600,15 +646,12 @@ public sealed partial class MonitorClusterTests : IDisposable
         string method,
         ReadOnlyMemory<byte> request,
         Principal? principal = null
-    ) =>
+    ) => Send(node, new AdminRequest(method, request), principal);
+
+    private ReadOnlyMemory<byte> Send(Node node, AdminRequest request, Principal? principal = null) =>
         _loop.Run(
             () =>
-                node.Daemon!.HandleAdminAsync(
-                        new AdminRequest(method, request),
-                        principal ?? Principal.Anybody,
-                        CancellationToken.None
-                    )
-                    .AsTask(),
+                node.Daemon!.HandleAdminAsync(request, principal ?? Principal.Anybody, CancellationToken.None).AsTask(),
             TimeSpan.FromSeconds(30)
         );
 

@@ -13,6 +13,17 @@ public readonly record struct AdminRequest(string Method, ReadOnlyMemory<byte> B
     /// <summary>The metadata that names the cluster which a request is meant for: its fsid, as text.</summary>
     public const string ClusterHeader = "storage-cluster";
 
+    /// <summary>The metadata in which a monitor's answer says how many changes have been made, and in which a request
+    /// carries <see cref="FirstSentAfter"/>: a decimal number.</summary>
+    public const string ChangesHeader = "storage-changes";
+
+    /// <summary>A count of changes that a monitor had reached before the request was first sent; null if that is not
+    /// known. By it the monitors refuse a request whose answer they may have forgotten.</summary>
+    public long? FirstSentAfter { get; init; }
+
+    /// <summary>The body before a monitor has added to it. Only this is the same in each repetition.</summary>
+    public ReadOnlyMemory<byte> BodyAsSent { get; } = Body;
+
     /// <summary>The caller's IP address, for the audit log; null inside a monitor's process.</summary>
     public string? From { get; init; }
 }

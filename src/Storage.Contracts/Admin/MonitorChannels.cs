@@ -1,4 +1,6 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Globalization;
 using System.Net;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -23,6 +25,7 @@ internal sealed class MonitorChannels : IDisposable
     private readonly Uri[] _addresses;
     private readonly Lazy<GrpcChannel>[] _channels;
     private readonly HttpClient _http;
+    private readonly ConcurrentDictionary<string, long> _changeCounts = []; // the last that each monitor has told
     private int _preferred;
     private long _heardAt;
 
@@ -38,7 +41,8 @@ internal sealed class MonitorChannels : IDisposable
 
         Timeout = options.Timeout;
         _http = new HttpClient(
-            new TellsSilence(
+            new AnswerWatch(
+                _changeCounts,
                 new SocketsHttpHandler
                 {
                     // Monitors are reached directly, whatever the environment says of proxies.
@@ -79,6 +83,11 @@ internal sealed class MonitorChannels : IDisposable
     public TimeSpan Timeout { get; }
 
     public int Count => _addresses.Length;
+
+    /// <summary>The <see cref="AdminRequest.FirstSentAfter"/> of a request that is sent now, right after
+    /// <see cref="ChooseAsync"/> has brought it up to date. Null with a single monitor, which gets no request twice and
+    /// is not asked beforehand, and with monitors of release 1.5.</summary>
+    public long? ChangeCount => Count == 1 || _changeCounts.IsEmpty ? null : _changeCounts.Max(told => told.Value);
 
     public string NameOf(int index) => _addresses[index].Authority;
 
@@ -192,8 +201,9 @@ internal sealed class MonitorChannels : IDisposable
             );
     }
 
-    // gRPC takes a connection that timed out for a call that was cancelled, and the next monitor would not be tried.
-    private sealed class TellsSilence(HttpMessageHandler inner) : DelegatingHandler(inner)
+    // Sees what gRPC does not pass on: the count of changes in every kind of answer, and a connection's timeout.
+    private sealed class AnswerWatch(ConcurrentDictionary<string, long> changeCounts, HttpMessageHandler inner)
+        : DelegatingHandler(inner)
     {
         protected override async Task<HttpResponseMessage> SendAsync(
             HttpRequestMessage request,
@@ -202,10 +212,20 @@ internal sealed class MonitorChannels : IDisposable
         {
             try
             {
-                return await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
+                HttpResponseMessage answer = await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
+                if (
+                    answer.Headers.NonValidated.TryGetValues(AdminRequest.ChangesHeader, out var text)
+                    && long.TryParse(text.ToString(), NumberStyles.None, CultureInfo.InvariantCulture, out long count)
+                )
+                {
+                    changeCounts[request.RequestUri!.Authority] = count;
+                }
+
+                return answer;
             }
             catch (OperationCanceledException e) when (e.InnerException is TimeoutException)
             {
+                // gRPC would take it for a call that was cancelled, and the next monitor would not be tried.
                 throw new HttpRequestException(HttpRequestError.ConnectionError, "timeout, no answer");
             }
         }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Grpc.Core;
 
 namespace Storage.Rpc.Admin;
@@ -107,6 +108,12 @@ internal sealed class MonitorInvoker(MonitorChannels monitors) : CallInvoker
     )
     {
         int first = await monitors.ChooseAsync(options.Deadline, options.CancellationToken).ConfigureAwait(false);
+        if (monitors.ChangeCount is { } count)
+        {
+            var age = new Metadata.Entry(AdminRequest.ChangesHeader, count.ToString(CultureInfo.InvariantCulture));
+            options = options.WithHeaders([.. options.Headers ?? Metadata.Empty, age]);
+        }
+
         List<RpcException>? earlier = null;
         for (int tried = 1; ; tried++)
         {

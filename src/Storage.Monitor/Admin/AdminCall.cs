@@ -22,11 +22,18 @@ internal sealed class AdminCall(
     /// <summary>The id by which all monitors recognize a repeat of the request.</summary>
     public RequestId RequestId { get; set; }
 
-    public AdminOrigin Origin => new(RequestId, principal, request.From ?? "");
+    /// <summary>What the client has said of the request's age. Else this monitor notes it when it first hands the
+    /// request on, which guards its own repetitions.</summary>
+    public long? FirstSentAfter { get; set; } = request.FirstSentAfter;
+
+    public AdminOrigin Origin => new(RequestId, principal, request.From ?? "") { FirstSentAfter = FirstSentAfter };
 
     public string Method { get; } = request.Method;
 
     public ReadOnlyMemory<byte> Body { get; } = request.Body;
+
+    /// <inheritdoc cref="AdminRequest.BodyAsSent"/>
+    public ReadOnlyMemory<byte> BodyAsSent { get; } = request.BodyAsSent;
 
     public Action<Refusal, ReadOnlyMemory<byte>> Complete { get; } = complete;
 

@@ -26,7 +26,10 @@ internal sealed class AdminExecutor(
     /// <summary>Carries out a request that another monitor has forwarded, and sends that monitor the answer.</summary>
     public void OnForwarded(NodeSession session, AdminRequestMessage request) =>
         ExecuteOnce(
-            new AdminOrigin(request.Id, request.Principal, request.From ?? ""),
+            new AdminOrigin(request.Id, request.Principal, request.From ?? "")
+            {
+                FirstSentAfter = request.FirstSentAfter,
+            },
             request.Method,
             request.Body,
             (refusal, reply) =>
@@ -153,6 +156,10 @@ internal sealed class AdminExecutor(
             {
                 answer(Refusal.None, known); // carried out under an earlier leader
             }
+            else if (origin.KeepsAnswer && caller.FirstSentAfter is { } sent && context.State.MayHaveForgotten(sent))
+            {
+                reply(InDoubt(method), null);
+            }
             else
             {
                 Change(origin, verb, request, reply);
@@ -181,6 +188,13 @@ internal sealed class AdminExecutor(
             );
         }
     }
+
+    private static Refusal InDoubt(string method) =>
+        new(
+            RefusalReason.TimedOut,
+            $"this {method} was first sent so many changes ago that the monitors no longer know whether they have "
+                + "carried it out, and they do nothing now; send it anew only if the change is still missing"
+        );
 
     private void Change(RequestCapture origin, AdminVerb verb, ReadOnlyMemory<byte> request, AdminReplyTo reply)
     {

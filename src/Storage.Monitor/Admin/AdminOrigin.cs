@@ -9,6 +9,9 @@ namespace Storage.Monitor.Admin;
 /// <param name="From">The caller's IP address; empty inside a monitor's process.</param>
 internal sealed record AdminOrigin(RequestId Id, Principal Principal, string From = "")
 {
+    /// <inheritdoc cref="Rpc.Admin.AdminRequest.FirstSentAfter"/>
+    public long? FirstSentAfter { get; init; }
+
     /// <summary>The caller's name in the logs.</summary>
     public string Who => Principal == Principal.Inside ? "monitor" : Principal.Name;
 }

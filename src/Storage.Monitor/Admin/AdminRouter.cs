@@ -58,7 +58,7 @@ internal sealed class AdminRouter(
         call.RequestId =
             call.ClientId is not { } name ? new RequestId(_origin, call.Id)
             : context.Map?.Level < Cluster.FormatLevel.LateRepetitions ? name
-            : name.For(call.Principal.Name, call.Method, call.Body.Span);
+            : name.For(call.Principal.Name, call.Method, call.BodyAsSent.Span);
         _calls[call.Id] = call;
         Route(call);
     }
@@ -126,6 +126,7 @@ internal sealed class AdminRouter(
         {
             call.IsAtLeader = true;
             executor.ExecuteOnce(call.Origin, call.Method, call.Body, (refusal, reply) => Finish(call, refusal, reply));
+            call.FirstSentAfter ??= context.State.AnswerCount;
             driver.SchedulePump();
             return;
         }
@@ -136,11 +137,13 @@ internal sealed class AdminRouter(
             new AdminRequestMessage(call.Id, call.RequestId, call.Principal, call.Method, call.Body)
             {
                 From = context.Map?.Level >= Cluster.FormatLevel.Audit ? call.Origin.From : null,
+                FirstSentAfter = context.Map?.Level >= Cluster.FormatLevel.LateRepetitions ? call.FirstSentAfter : null,
             }.Encode(_writer);
             if (peer.TrySend(MessageType.AdminRequest, _writer.WrittenSpan))
             {
                 call.SentTo = peer.Info.Id;
                 call.WasSent = true;
+                call.FirstSentAfter ??= context.State.AnswerCount;
             }
         }
     }

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Globalization;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
@@ -58,7 +59,7 @@ internal static class AdminService
         {
             try
             {
-                var named = new AdminRequest(method, request.Bytes, IdOf(context));
+                var named = new AdminRequest(method, request.Bytes, IdOf(context)) { FirstSentAfter = AgeOf(context) };
                 return new Encoded(await AnswererOf(context)(named, context.CancellationToken));
             }
             catch (RefusedException e)
@@ -150,6 +151,14 @@ internal static class AdminService
             );
         }
     }
+
+    private static long? AgeOf(ServerCallContext context) =>
+        (string?)context.GetHttpContext().Request.Headers[AdminRequest.ChangesHeader] is not { } text ? null
+        : long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count
+        : throw new RefusedException(
+            RefusalReason.InvalidRequest,
+            $"{AdminRequest.ChangesHeader} is not a number; send back what a monitor's answer has under that name"
+        );
 
     /// <summary>A message as it is sent.</summary>
     private sealed record Encoded(ReadOnlyMemory<byte> Bytes);

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using Grpc.AspNetCore.Server;
 using Microsoft.AspNetCore.Builder;
@@ -56,6 +57,15 @@ public sealed class MonitorAdminServer : IAsyncDisposable
             _application.Use(tls.LimitStrangersAsync);
         }
 
+        // Outside of gRPC, whose own way to send headers would move a refusal from the headers to the trailers.
+        _application.Use(
+            (http, next) =>
+            {
+                string count = daemon.State.AnswerCount.ToString(CultureInfo.InvariantCulture);
+                http.Response.Headers[AdminRequest.ChangesHeader] = count;
+                return next(http);
+            }
+        );
         _application.MapGrpcService(AdminService.Define(gate, daemon.Fsid, time));
     }
 

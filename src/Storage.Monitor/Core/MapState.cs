@@ -24,7 +24,8 @@ public sealed class MapState
     /// beside the map it goes into one message, as a snapshot for a monitor that is behind.</summary>
     public const int MostMapBytes = 32 << 20;
 
-    private const byte FormatVersion = 4;
+    private const byte FormatVersion = 5;
+    private const byte VersionWithoutForgotten = 4;
     private const byte VersionWithoutPrivate = 3;
     private const int MostIncrementBytes = 16 << 20;
     private const int MostAnswerBytes = 4 << 20;
@@ -40,6 +41,7 @@ public sealed class MapState
     private ulong _lastEvent;
     private long _incrementBytes;
     private long _answerBytes;
+    private long _forgottenAnswers; // counted from FormatLevel.LateRepetitions on, so that all monitors count alike
     private long _mapBytes; // an upper bound: what was packed last, and all increments since
 
     /// <summary>The map, or null before the cluster was founded.</summary>
@@ -61,6 +63,10 @@ public sealed class MapState
 
     /// <summary>Who has changed what.</summary>
     public Audit.AuditLog Audit { get; private set; } = new();
+
+    /// <summary>How many changes of the admin API have been answered. A request that is first sent after this was read
+    /// gets a later answer, so the number tells its age without a clock. Any thread may read it.</summary>
+    public long AnswerCount { get; private set; }
 
     /// <summary>Applies a committed entry. Entries that do not fit the present epoch change nothing: their proposer
     /// proposes anew.</summary>
@@ -102,6 +108,7 @@ public sealed class MapState
             NoteAnswer(id, reply.ToArray());
         }
 
+        AnswerCount = _forgottenAnswers + _answered.Count;
         foreach ((EventLevel level, string source, string text) in command.Events)
         {
             _events.Enqueue(new ClusterLogEntry(++_lastEvent, command.UnixMilliseconds, level, source, text));
@@ -137,6 +144,10 @@ public sealed class MapState
     /// <returns>The encoded reply; null if it was not carried out, or so many others since that it was
     /// forgotten.</returns>
     public byte[]? FindAnswer(RequestId id) => _answers.GetValueOrDefault(id);
+
+    /// <summary>Whether a request for which no answer is kept may have been carried out all the same.</summary>
+    /// <param name="firstSentAfter">An <see cref="AnswerCount"/> from before its first sending.</param>
+    public bool MayHaveForgotten(long firstSentAfter) => firstSentAfter < _forgottenAnswers;
 
     /// <summary>The changes after an epoch.</summary>
     /// <param name="have">The epoch the asker has; none for nothing.</param>
@@ -217,12 +228,16 @@ public sealed class MapState
 
     /// <summary>Packs the state. Equal states give equal bytes.</summary>
     /// <returns>Version u8, map, increments, down times, last event number, events, answers, clock i64 (not in version
-    /// 2), records and audit log (only in version 4, which is written only for them).</returns>
+    /// 2), records and audit log (from version 4 on), forgotten answers i64 (in version 5). The oldest version
+    /// that holds all of it is written.</returns>
     public byte[] Encode()
     {
         var writer = new WireWriter(4096);
-        bool hasPrivate = !Records.IsEmpty || Audit.Last > 0;
-        writer.WriteByte(hasPrivate ? FormatVersion : VersionWithoutPrivate);
+        byte version =
+            _forgottenAnswers > 0 ? FormatVersion
+            : !Records.IsEmpty || Audit.Last > 0 ? VersionWithoutForgotten
+            : VersionWithoutPrivate;
+        writer.WriteByte(version);
         writer.WriteBytes(Map?.Encode());
         writer.WriteInt32(_increments.Count);
         foreach ((long _, byte[] data) in _increments)
@@ -254,10 +269,15 @@ public sealed class MapState
         }
 
         writer.WriteInt64(ClockMilliseconds);
-        if (hasPrivate)
+        if (version > VersionWithoutPrivate)
         {
             Records.Encode(writer);
             Audit.Encode(writer);
+        }
+
+        if (version > VersionWithoutForgotten)
+        {
+            writer.WriteInt64(_forgottenAnswers);
         }
 
         return writer.ToArray();
@@ -301,11 +321,12 @@ public sealed class MapState
         _lastEvent = 0;
         _incrementBytes = 0;
         _answerBytes = 0;
+        _forgottenAnswers = 0;
         _mapBytes = 0;
         ClockMilliseconds = 0;
         if (data.IsEmpty)
         {
-            (Records, Audit) = (MonitorRecords.None, new());
+            (Records, Audit, AnswerCount) = (MonitorRecords.None, new(), 0);
             return;
         }
 
@@ -344,6 +365,8 @@ public sealed class MapState
         ClockMilliseconds = version >= 3 ? reader.ReadInt64() : Map?.ModifiedUnixMilliseconds ?? 0;
         Records = version >= 4 ? MonitorRecords.Decode(ref reader) : MonitorRecords.None;
         Audit = version >= 4 ? Monitor.Audit.AuditLog.Decode(ref reader) : new();
+        _forgottenAnswers = version >= 5 ? reader.ReadInt64() : 0;
+        AnswerCount = _forgottenAnswers + _answered.Count;
         reader.ExpectEnd();
     }
 
@@ -368,6 +391,7 @@ public sealed class MapState
             {
                 _answers.Remove(_answered.Dequeue(), out byte[]? oldest);
                 _answerBytes -= oldest!.Length;
+                _forgottenAnswers += Map?.Level >= FormatLevel.LateRepetitions ? 1 : 0;
             }
         }
     }

@@ -46,7 +46,8 @@ public readonly record struct MonitorForward(
 
 /// <summary>An admin request that a follower passes on. Body: version u8, correlation u64 (the follower's), id (2 ×
 /// u64; the client's, or drawn by the follower's process), method, request bytes, the client's address
-/// (only in version 4), the client's <see cref="Principal"/>.</summary>
+/// (from version 4 on), <see cref="FirstSentAfter"/> i64 (in version 5), the client's <see cref="Principal"/>.
+/// </summary>
 internal readonly record struct AdminRequestMessage(
     ulong Correlation,
     RequestId Id,
@@ -55,15 +56,24 @@ internal readonly record struct AdminRequestMessage(
     ReadOnlyMemory<byte> Body
 )
 {
-    private const byte FormatVersion = 4;
+    private const byte FormatVersion = 5;
+    private const byte VersionWithoutAge = 4;
     private const byte VersionWithoutAddress = 3;
 
     /// <summary>The client's address; null for a leader that may be of release 1.4.</summary>
     public string? From { get; init; }
 
+    /// <summary>See <see cref="Rpc.Admin.AdminRequest.FirstSentAfter"/>; null for a leader that may be of release 1.5.
+    /// It is sent only together with <see cref="From"/>.</summary>
+    public long? FirstSentAfter { get; init; }
+
     public void Encode(WireWriter writer)
     {
-        writer.WriteByte(From is null ? VersionWithoutAddress : FormatVersion);
+        writer.WriteByte(
+            From is null ? VersionWithoutAddress
+            : FirstSentAfter is null ? VersionWithoutAge
+            : FormatVersion
+        );
         writer.WriteUInt64(Correlation);
         writer.WriteUInt64(Id.Origin);
         writer.WriteUInt64(Id.Number);
@@ -72,6 +82,10 @@ internal readonly record struct AdminRequestMessage(
         if (From is not null)
         {
             writer.WriteString(From);
+            if (FirstSentAfter is { } count)
+            {
+                writer.WriteInt64(count);
+            }
         }
 
         Principal.EncodeUnlessAnybody(writer);
@@ -86,9 +100,11 @@ internal readonly record struct AdminRequestMessage(
         string method = reader.ReadString();
         byte[] request = reader.ReadBytes().ToArray();
         string? from = version > VersionWithoutAddress ? reader.ReadString() : null;
+        long? firstSentAfter = version > VersionWithoutAge ? reader.ReadInt64() : null;
         return new AdminRequestMessage(correlation, id, Principal.DecodeRest(ref reader), method, request)
         {
             From = from,
+            FirstSentAfter = firstSentAfter,
         };
     }
 }

@@ -23,6 +23,23 @@ public class AdminClientTests
     }
 
     [Fact]
+    public async Task EachSendingOfARequestHasTheCountOfChangesFromBeforeTheFirst()
+    {
+        await using FakeMonitor first = await FakeMonitor.StartAsync();
+        await using FakeMonitor second = await FakeMonitor.StartAsync();
+        int answers = 0;
+        first.ChangeCount = () => answers++ == 0 ? "7" : "5000";
+        first.Refusal = new Status(StatusCode.Unavailable, "no quorum");
+        second.IsReady = () => false;
+        using var admin = new AdminClient([first.Address, second.Address]);
+
+        await admin.OsdOutAsync(new OsdIdsRequest());
+        Assert.Equal(("7", "7"), (first.FirstSentAfter, second.FirstSentAfter));
+        await admin.OsdOutAsync(new OsdIdsRequest());
+        Assert.Equal("5000", second.FirstSentAfter);
+    }
+
+    [Fact]
     public async Task WithoutAnyMonitorAFailureNamesTheAddressAndHowManyWereTried()
     {
         string last = Dead();

@@ -25,6 +25,13 @@ internal sealed class FakeMonitor : Admin.Monitor.MonitorBase, IAsyncDisposable
             kestrel.Listen(IPAddress.Loopback, 0, listen => listen.Protocols = HttpProtocols.Http2)
         );
         _app = builder.Build();
+        _app.Use(
+            (http, next) =>
+            {
+                http.Response.Headers[AdminRequest.ChangesHeader] = ChangeCount();
+                return next(http);
+            }
+        );
         _app.MapGrpcService<FakeMonitor>();
     }
 
@@ -32,6 +39,12 @@ internal sealed class FakeMonitor : Admin.Monitor.MonitorBase, IAsyncDisposable
 
     /// <summary>Whether it says that it is ready; asked each time.</summary>
     public Func<bool> IsReady { get; set; } = () => true;
+
+    /// <summary>The count of changes in its answers; null as in release 1.5.</summary>
+    public Func<string?> ChangeCount { get; set; } = () => null;
+
+    /// <summary>The count that came with the last change it was asked for.</summary>
+    public string? FirstSentAfter { get; private set; }
 
     /// <summary>What it answers to changes; null carries them out.</summary>
     public Status? Refusal { get; set; }
@@ -96,6 +109,7 @@ internal sealed class FakeMonitor : Admin.Monitor.MonitorBase, IAsyncDisposable
     private Task<T> Answer<T>(ServerCallContext context, T reply)
     {
         byte[]? id = context.RequestHeaders.GetValueBytes(AdminRequest.IdHeader);
+        FirstSentAfter = context.RequestHeaders.GetValue(AdminRequest.ChangesHeader);
         lock (_asked)
         {
             _asked.Add((context.Method.Split('/')[^1], id is null ? Guid.Empty : new Guid(id)));
