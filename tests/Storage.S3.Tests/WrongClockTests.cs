@@ -131,6 +131,39 @@ public sealed class WrongClockTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task WhatWasDatedBeforeItsBucketEndsByTheBucketsAge()
+    {
+        await _client.PutBucketAsync(Bucket);
+        await _world.StoreLifecycleAsync(Bucket, EndsAll);
+        _passed = -s_step;
+        await _client.WriteAsync(Bucket, "key");
+        await _client.InitiateMultipartUploadAsync(Bucket, "upload");
+
+        await _world.RunLifecycleAsync(_passed = TimeSpan.FromDays(9));
+        Assert.Single((await _client.ListMultipartUploadsAsync(Bucket)).MultipartUploads);
+        _passed = default;
+        DateTime? told = (await _client.GetObjectMetadataAsync(Bucket, "key")).Expiration.ExpiryDate;
+        Assert.InRange(told!.Value, DateTime.UtcNow.AddDays(9), DateTime.UtcNow.AddDays(12));
+
+        await _world.RunLifecycleAsync(_passed = TimeSpan.FromDays(12));
+        Assert.Empty(await _client.VersionsAsync(Bucket));
+        Assert.Empty((await _client.ListMultipartUploadsAsync(Bucket)).MultipartUploads ?? []);
+    }
+
+    [Fact]
+    public async Task ABucketThatWasDatedInTheFutureKeepsNoObjectBeyondItsDays()
+    {
+        _passed = TimeSpan.FromDays(4000);
+        await _client.PutBucketAsync(Bucket);
+        _passed = default;
+        await _world.StoreLifecycleAsync(Bucket, EndsAll);
+        await _client.WriteAsync(Bucket, "key");
+
+        await _world.RunLifecycleAsync(_passed = TimeSpan.FromDays(12));
+        Assert.Empty(await _client.VersionsAsync(Bucket));
+    }
+
+    [Fact]
     public async Task WhatWasDatedInTheFutureHidesNoWriteAndHoldsNoSpace()
     {
         await _client.MakeVersionedAsync(Bucket);

@@ -30,12 +30,19 @@ internal readonly record struct LifecycleClock(TimeSpan Day)
             : end;
     }
 
-    /// <summary>When a version was made at the earliest, in Unix milliseconds. A clock that was behind has dated it too
-    /// early, but its order still lies after that of the version before. An order in the future says nothing.</summary>
-    internal static long BirthOf(ObjectEntry entry, DateTimeOffset now) =>
-        entry.Order / 1000 <= now.ToUnixTimeMilliseconds()
-            ? Math.Max(entry.ModifiedUnixMilliseconds, entry.Order / 1000)
-            : entry.ModifiedUnixMilliseconds;
+    /// <summary>When a version came into its bucket at the earliest, in Unix milliseconds. A clock that was behind has
+    /// dated it too early, but its order still lies after that of the version before, and it is not older than its
+    /// bucket.</summary>
+    internal static long BirthOf(BucketRecord bucket, ObjectEntry entry, DateTimeOffset now) =>
+        NotBefore(
+            NotBefore(entry.ModifiedUnixMilliseconds, entry.Order / 1000, now),
+            bucket.CreatedUnixMilliseconds,
+            now
+        );
+
+    /// <summary>The same for an upload.</summary>
+    internal static long BirthOf(BucketRecord bucket, UploadRecord upload, DateTimeOffset now) =>
+        NotBefore(upload.CreatedUnixMilliseconds, bucket.CreatedUnixMilliseconds, now);
 
     /// <summary>When an object ends by a rule; null if it does not.</summary>
     internal DateTimeOffset? EndOf(LifecycleRule rule, string key, ObjectEntry entry, long bornUnixMilliseconds) =>
@@ -77,7 +84,7 @@ internal readonly record struct LifecycleClock(TimeSpan Day)
     }
 
     /// <summary>Tells in an answer's headers when the object ends, and by which rule.</summary>
-    internal static void Write(S3Call call, BucketRecord bucket, string key, ObjectEntry entry)
+    internal static void Write(S3Call call, BucketRecord bucket, string key, ObjectEntry entry, TimeProvider time)
     {
         LifecycleRule[] rules = LifecycleRule.Of(bucket.Settings);
         if (rules.Length == 0)
@@ -86,8 +93,9 @@ internal readonly record struct LifecycleClock(TimeSpan Day)
         }
 
         var clock = new LifecycleClock(s_realDay);
+        long born = BirthOf(bucket, entry, time.GetUtcNow());
         (DateTimeOffset? End, string Id) first = rules
-            .Select(rule => (End: clock.EndOf(rule, key, entry, entry.ModifiedUnixMilliseconds), rule.Id))
+            .Select(rule => (End: clock.EndOf(rule, key, entry, born), rule.Id))
             .Where(found => found.End < DateTimeOffset.MaxValue)
             .OrderBy(found => found.End)
             .FirstOrDefault(); // MinBy fails if no rule covers the object
@@ -98,4 +106,8 @@ internal readonly record struct LifecycleClock(TimeSpan Day)
                 + $"rule-id=\"{S3Uri.Encode(first.Id, keepSlash: false)}\"";
         }
     }
+
+    // A bound in the future comes from a clock that was ahead, and says nothing.
+    private static long NotBefore(long date, long bound, DateTimeOffset now) =>
+        bound <= now.ToUnixTimeMilliseconds() ? Math.Max(date, bound) : date;
 }

@@ -90,8 +90,8 @@ internal sealed partial class LifecycleRunner(
         }
 
         long sinceUnixMilliseconds = Math.Max(
-            LifecycleClock.BirthOf(successor, now),
-            LifecycleClock.BirthOf(entry, now)
+            LifecycleClock.BirthOf(run.Bucket, successor, now),
+            LifecycleClock.BirthOf(run.Bucket, entry, now)
         );
         bool ends = run.Rules.Any(rule =>
             rule.OldVersionDays is { } days
@@ -116,7 +116,7 @@ internal sealed partial class LifecycleRunner(
             return default;
         }
 
-        long born = LifecycleClock.BirthOf(entry, now);
+        long born = LifecycleClock.BirthOf(run.Bucket, entry, now);
         bool ends = run.Rules.Any(rule =>
             run.Clock.EndOf(rule, key, entry, born) <= now
             || (entry.IsMarker && rule.RemovesMarkers && rule.Covers(key, entry))
@@ -251,12 +251,13 @@ internal sealed partial class LifecycleRunner(
             page = await uploads.ListAsync(run.Bucket, prefix, "", last, PageSize, cancellation);
             foreach ((string key, string upload, UploadRecord record) in page.Uploads)
             {
+                long born = LifecycleClock.BirthOf(run.Bucket, record, time.GetUtcNow());
                 if (
                     run.AreRulesInForce
                     && run.Rules.Any(rule =>
                         rule.UploadDays is { } days
                         && rule.Covers(key, record.Tags)
-                        && time.Judge().HasReached(run.Clock.EndOf(record.CreatedUnixMilliseconds, days))
+                        && time.Judge().HasReached(run.Clock.EndOf(born, days))
                     )
                 )
                 {

@@ -51,7 +51,7 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
         StorageClasses.Write(call, entry);
         await WriteReplicationAsync(call, bucket, key, entry);
         ObjectEncryption.Write(call, entry.Encryption);
-        LifecycleClock.Write(call, bucket, key, entry);
+        LifecycleClock.Write(call, bucket, key, entry, data.Pool.Time);
         if (entry.Tags is not null && call.Access.Grants(Permission.GetObjectTagging, bucket, entry))
         {
             response.Headers["x-amz-tagging-count"] = $"{ObjectTags.Read(entry.Tags).Count()}";

@@ -171,7 +171,7 @@ internal sealed class PutHandler(
         }
     }
 
-    private static void Answer(S3Call call, BucketRecord bucket, ObjectEntry entry)
+    private void Answer(S3Call call, BucketRecord bucket, ObjectEntry entry)
     {
         call.Outcome.Add(call.Access.Key, entry);
         call.Outcome.BytesIn = call.Body.BytesRead;
@@ -183,7 +183,7 @@ internal sealed class PutHandler(
         }
 
         ObjectEncryption.Write(call, entry.Encryption);
-        LifecycleClock.Write(call, bucket, call.Access.Key, entry);
+        LifecycleClock.Write(call, bucket, call.Access.Key, entry, time);
     }
 
     private async ValueTask<NewObjectSettings> ReadSettingsAsync(S3Call call, BucketRecord bucket)
