@@ -85,7 +85,7 @@ public sealed partial class S3Gateway
         _forms = new FormRequests(_dispatcher, _callers, _lists, _stack.Region, time);
         _websites = new WebsiteRequests(_stack.Buckets, _lists, _dispatcher, handlers.Reads);
         _background = new BackgroundWork(_stack, _callers, logger);
-        _release = new MemoryRelease(Memory, time, Release);
+        _release = new MemoryRelease(Memory, _background.Chores, Release);
     }
 
     /// <inheritdoc cref="Reactor.ChoreRunner.Failing"/>

@@ -77,8 +77,9 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     /// <summary>The logins through providers at this monitor.</summary>
     public PersonLogins People => field ??= new(new MonitorLoginHost(this, daemon), daemon.Clock);
 
-    // None of this is worth a monitor's life. Calls fail as a matter of course while there is no quorum.
-    internal ChoreRunner Chores =>
+    /// <summary>Runs the periodic work beside the monitor. None of it is worth the monitor's life, and its calls fail
+    /// as a matter of course while there is no quorum.</summary>
+    public ChoreRunner Chores =>
         field ??= new(TimeProvider.System, (line, failure) =>
             context.Log.Log(
                 failure is RpcException or OperationCanceledException

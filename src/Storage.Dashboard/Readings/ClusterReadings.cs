@@ -118,17 +118,23 @@ internal sealed class ClusterReadings
         where T : class => new(read, TimeSpan.FromSeconds(seconds), rest, _view.Context.Log);
 
     // A read that fails leaves a gap in the graphs.
-    private async Task RecordLoadsAsync(CancellationToken ending)
+    private Task RecordLoadsAsync(CancellationToken ending)
     {
         DateTimeOffset recorded = default;
-        while (!ending.IsCancellationRequested)
+        return _view.Chores.RepeatAsync(
+            "the history of the volumes' loads",
+            VolumeHistory.Interval,
+            RecordAsync,
+            ending,
+            beginsAtOnce: true
+        );
+
+        async Task RecordAsync()
         {
             if (await _loads.GetAsync(VolumeHistory.Interval) is { Value: { } loads } read && read.Time != recorded)
             {
                 Volumes.Add((recorded = read.Time).ToUnixTimeSeconds(), loads);
             }
-
-            await Task.Delay(VolumeHistory.Interval, ending).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

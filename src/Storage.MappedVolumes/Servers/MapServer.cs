@@ -194,7 +194,7 @@ public sealed class MapServer
             ServedVolume volume = await ServedVolume.OpenAsync(store, _map.Record, client.Principal, keys, _signalled);
             var chores = new GatewayChores(volume.Core, Log);
             chores.StartMetering();
-            MemoryGuard.TrimWhileIdleAsync(loop.TimeProvider).Watch();
+            MemoryGuard.TrimWhileIdleAsync(loop.TimeProvider, Log).Watch();
             bool comesBack = false;
             try
             {

@@ -52,17 +52,22 @@ internal static class MemoryGuard
 
     /// <summary>Gives the buffers of a busy time back once the process is idle, since locked pages are never reclaimed.
     /// Runs on the loop until the process ends.</summary>
-    public static async Task TrimWhileIdleAsync(TimeProvider time)
+    public static Task TrimWhileIdleAsync(TimeProvider time, Action<string> warn)
     {
         var period = TimeSpan.FromSeconds(10);
-        while (true)
+        TimeSpan before = Environment.CpuUsage.TotalTime;
+        var chores = new ChoreRunner(time, (line, _) => warn(line));
+        return chores.RepeatAsync("the release of memory", period, TrimAsync, CancellationToken.None);
+
+        Task TrimAsync()
         {
-            TimeSpan before = Environment.CpuUsage.TotalTime;
-            await Task.Delay(period, time);
             if (BufferPool.Shared.IdleBytes > 1 << 20 && Environment.CpuUsage.TotalTime - before < period / 100)
             {
                 BufferPool.Shared.Trim();
             }
+
+            before = Environment.CpuUsage.TotalTime;
+            return Task.CompletedTask;
         }
     }
 }

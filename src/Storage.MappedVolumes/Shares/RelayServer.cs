@@ -37,7 +37,7 @@ internal static class RelayServer
                 (MapRecord record, int port) = (map.Record, map.Record.Mount!.Port);
                 var request = new RelayRequest(record.Uuid, record.NodeNames[0], record.ReadOnly, AllowsRoot: true);
                 using var relay = new ShareRelay(loop, port, new ShareGateways(loop, store, request, Prove), Note);
-                MemoryGuard.TrimWhileIdleAsync(loop.TimeProvider).Watch();
+                MemoryGuard.TrimWhileIdleAsync(loop.TimeProvider, MapServer.Log).Watch();
                 map.Status = new MapStatus();
                 held.ShowServing();
                 MapServer.Log($"the share is relayed at port {port} by process {Environment.ProcessId}");
