@@ -15,6 +15,10 @@ internal sealed class PoolGroups(SimulatedCluster cluster)
     /// <summary>The PGs of all tiers.</summary>
     public PgId[] In(ClusterMap? map) => Find(map).Groups;
 
+    /// <summary>The PGs of any pool or tier.</summary>
+    public static IEnumerable<PgId> Of(PoolInfo pool) =>
+        Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed));
+
     /// <summary>The erasure code of a tier, even of one that was removed; null for copies.</summary>
     public StripeLayout? LayoutOf(long tier)
     {
@@ -32,12 +36,7 @@ internal sealed class PoolGroups(SimulatedCluster cluster)
         if (!_byEpoch.TryGetValue(map.Epoch, out (PoolInfo[] Tiers, PgId[] Groups) found))
         {
             PoolInfo[] tiers = map.FindPool(cluster.Pool) is { } owner ? [.. map.TiersOf(owner)] : [];
-            PgId[] groups =
-            [
-                .. from tier in tiers
-                from seed in Enumerable.Range(0, tier.PgCount)
-                select new PgId(tier.Id, (uint)seed),
-            ];
+            PgId[] groups = [.. tiers.SelectMany(Of)];
             _byEpoch[map.Epoch] = found = (tiers, groups);
             Array.ForEach(tiers, tier => _layouts[tier.Id] = tier.Layout);
         }

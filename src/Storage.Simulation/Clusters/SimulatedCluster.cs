@@ -461,7 +461,13 @@ internal sealed class SimulatedCluster
             return $"the sites are in state {stretch.State}";
         }
 
-        foreach (PgId group in Groups.In(map))
+        return WhyNotClean(map, Groups.In(map));
+    }
+
+    /// <summary>What keeps some PGs from being clean by a map; null if nothing does.</summary>
+    public string? WhyNotClean(ClusterMap map, IEnumerable<PgId> groups)
+    {
+        foreach (PgId group in groups)
         {
             Cluster.PoolInfo pool = map.FindPool(group.Pool)!;
             if (pool.PlacedPgCount != 0)

@@ -27,6 +27,13 @@ internal sealed class LossBudget(SimulatedCluster cluster)
 
     private PoolInfo[] Tiers => cluster.Groups.TiersIn(cluster.NewestMap);
 
+    // The fragile pool serves from one copy. If that disk were destroyed, its PG would rightly wait for an operator.
+    private int FragileSpare =>
+        cluster.NewestMap is not { } map || map.FindPool(SimulatedCluster.FragilePoolName) is not { } fragile
+            ? int.MaxValue
+        : cluster.WhyNotClean(map, PoolGroups.Of(fragile)) is null ? fragile.Size - 1
+        : 0;
+
     /// <summary>The budget of one tier.</summary>
     public ITierBudget Of(PoolInfo tier)
     {
@@ -42,7 +49,7 @@ internal sealed class LossBudget(SimulatedCluster cluster)
 
     /// <inheritdoc cref="ITierBudget.CountDestroyable"/>
     public int CountDestroyable(OsdNode osd) =>
-        Tiers.Select(tier => Of(tier).CountDestroyable(osd)).DefaultIfEmpty().Min();
+        Math.Min(FragileSpare, Tiers.Select(tier => Of(tier).CountDestroyable(osd)).DefaultIfEmpty().Min());
 
     /// <summary>Whether two disks, this one among them, may lose writes now.</summary>
     public bool SurvivesTwoOldDisks(OsdNode osd) =>

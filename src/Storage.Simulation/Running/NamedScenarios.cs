@@ -618,7 +618,7 @@ internal static class NamedScenarios
         new Scenario
         {
             Name = "fragile",
-            HasFragilePool = true, // so no disk is destroyed: the budget of faults counts only the clients' pool
+            HasFragilePool = true,
             Duration = TimeSpan.FromSeconds(70),
             FaultInterval = TimeSpan.FromSeconds(12),
             LoneFaultShare = 0.4,
@@ -636,7 +636,8 @@ internal static class NamedScenarios
                 (FaultKind.CrashOsd, 1),
                 (FaultKind.CrashLeader, 1),
                 (FaultKind.OsdOut, 1),
-                (FaultKind.PoolSplit, 0.5)
+                (FaultKind.PoolSplit, 0.5),
+                (FaultKind.ReplaceDisk, 0.5)
             ),
         },
         new Scenario

@@ -22,7 +22,7 @@ internal sealed class GroupFollower(SimulatedCluster cluster, string what, Actio
     /// <summary>Looks at all disks; prints what is not as it was.</summary>
     public void Look()
     {
-        foreach (PgId id in cluster.Groups.In(cluster.NewestMap))
+        foreach (PgId id in cluster.NewestMap?.Pools.SelectMany(PoolGroups.Of) ?? [])
         {
             if (id.ToString() != _group)
             {
