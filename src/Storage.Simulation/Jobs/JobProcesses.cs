@@ -70,6 +70,7 @@ internal sealed class JobProcesses(SimulatedCluster cluster, IObjectClient clien
             }
             catch (Exception e) when (IsExpected(e) && tries < 200)
             {
+                cluster.Coverage.Excuse("job", e);
                 await Task.Delay(TimeSpan.FromMilliseconds(100), time);
             }
         }

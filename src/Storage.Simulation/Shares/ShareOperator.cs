@@ -54,6 +54,7 @@ internal sealed class ShareOperator(ClientNode node, ShareModel model) : Workloa
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.InUse)
             {
+                node.Cluster.Coverage.Excuse("share", e);
                 await PauseAsync(TimeSpan.FromSeconds(0.5));
             }
         }

@@ -129,6 +129,7 @@ internal sealed class TargetLink(TargetNode gateway, NodeLoop near, Random draws
         catch (Exception e)
             when (e is IOException or VolumeException { Problem: VolumeProblem.InUse or VolumeProblem.Conflict })
         {
+            gateway.Cluster.Coverage.Excuse("login", e);
             return false;
         }
 

@@ -69,6 +69,7 @@ internal sealed class TargetOperator(ClientNode node, TargetModel model)
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.InUse)
             {
+                node.Cluster.Coverage.Excuse("target", e);
                 await Store.Openers.ForgetAbsentAsync(s_volume);
             }
         }

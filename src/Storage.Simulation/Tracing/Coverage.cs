@@ -1,4 +1,6 @@
 using System.Text;
+using Storage.Block;
+using Storage.Client;
 using Storage.Osd;
 
 namespace Storage.Simulation.Tracing;
@@ -34,6 +36,22 @@ public sealed class Coverage
         }
 
         return applies;
+    }
+
+    /// <summary>Counts a failure that a workload accepts and goes on from, as in <c>excused.guest.no_space</c>.
+    /// </summary>
+    /// <param name="workload">One word for the workload or its step.</param>
+    /// <param name="failure">What it has caught.</param>
+    public void Excuse(string workload, Exception failure)
+    {
+        ArgumentNullException.ThrowIfNull(failure);
+        string reason = failure switch
+        {
+            ObjectOperationException operation => operation.Result.ToString(),
+            VolumeException volume => volume.Problem.ToString(),
+            _ => failure.GetType().Name,
+        };
+        Count($"excused.{workload}.{SnakeCase(reason)}");
     }
 
     /// <summary>The name that an exemption is counted under, as in <c>exempt.data_given_up</c>.</summary>

@@ -507,6 +507,7 @@ internal sealed class CloneWorkload(
             }
             catch (VolumeException e) when (wasTried && e.Problem == wasCarriedOut && !way.IsDead)
             {
+                cluster.Coverage.Excuse("clone", e);
                 return;
             }
             catch (Exception e)

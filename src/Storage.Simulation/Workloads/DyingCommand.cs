@@ -30,13 +30,22 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
     /// <summary>Whether it has failed because it was fenced, after it had taken so long that it seemed dead.</summary>
     /// <param name="failure">What it has thrown.</param>
     /// <param name="times">Those by which others wait for its lock.</param>
-    public bool WasFencedAsSlow(Exception failure, VolumeLockTimes times)
+    public bool WasFencedAsSlow(Exception failure, VolumeLockTimes times) =>
+        WasFencedAsSlow(cluster, _begunAt, failure, times);
+
+    /// <summary>The same for any command that has begun at a time of the cluster's loop.</summary>
+    public static bool WasFencedAsSlow(
+        SimulatedCluster cluster,
+        TimeSpan begunAt,
+        Exception failure,
+        VolumeLockTimes times
+    )
     {
         const double ClockMargin = 0.8;
         return cluster.Coverage.Exempts(
             Exemption.SlowCommandFenced,
             failure is ObjectOperationException { Result: ResultCode.Blocklisted }
-                && cluster.Loop.Now - _begunAt >= times.Patience * ClockMargin
+                && cluster.Loop.Now - begunAt >= times.Patience * ClockMargin
         );
     }
 

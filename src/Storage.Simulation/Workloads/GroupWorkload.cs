@@ -217,6 +217,7 @@ internal sealed class GroupWorkload(
                 byte[] data = new byte[Length];
                 while (await open!.ReadAsync(OffsetOf(chain), data) != ResultCode.Ok)
                 {
+                    cluster.Coverage.Count("excused.group.unreadable");
                     await Task.Delay(TimeSpan.FromMilliseconds(200), Loop.TimeProvider); // no copy can be read just now
                 }
 
@@ -251,6 +252,7 @@ internal sealed class GroupWorkload(
             }
             catch (VolumeException e) when (e.Problem == wasCarriedOut && !way.IsDead)
             {
+                cluster.Coverage.Excuse("group", e);
                 return; // by an earlier attempt, or by another gateway
             }
             catch (Exception e)

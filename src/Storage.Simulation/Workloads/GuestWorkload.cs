@@ -53,12 +53,7 @@ internal sealed class GuestWorkload(
 
     private static bool IsExpected(Exception e) =>
         e is VolumeException
-        || (
-            e is ObjectOperationException
-            {
-                Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt or ResultCode.Blocklisted
-            }
-        );
+        || e is ObjectOperationException { Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt };
 
     private async Task GuestAsync()
     {
@@ -99,12 +94,12 @@ internal sealed class GuestWorkload(
             }
             catch (Exception another) when (IsExpected(another))
             {
-                // Somebody was faster, or the next turn tries again.
+                CountRefusal(another); // somebody was faster, or the next turn tries again
             }
         }
-        catch (Exception e) when (IsExpected(e))
+        catch (Exception e) when (IsExpected(e) || e is ObjectOperationException { Result: ResultCode.Blocklisted })
         {
-            // A command changes it; the next turn tries again.
+            CountRefusal(e); // a command changes it, or has fenced this gateway; the next turn tries again
         }
 
         return null;
@@ -160,6 +155,7 @@ internal sealed class GuestWorkload(
         while (!IsStopped)
         {
             await PauseAsync(cluster.Scenario.ThinkTime * 5);
+            TimeSpan begunAt = cluster.Loop.Now;
             try
             {
                 if (Draws.Next(2) == 0)
@@ -178,10 +174,12 @@ internal sealed class GuestWorkload(
             {
                 cluster.Coverage.Count("volume.refused_as_open");
             }
-            catch (Exception e) when (IsExpected(e))
+            catch (Exception e) when (IsExpected(e) || DyingCommand.WasFencedAsSlow(cluster, begunAt, e, s_times))
             {
-                // Gone, or somebody else is at it, or this command was taken for dead.
+                CountRefusal(e); // gone, or somebody else is at it, or this command was taken for dead
             }
         }
     }
+
+    private void CountRefusal(Exception failure) => cluster.Coverage.Excuse("guest", failure);
 }

@@ -138,17 +138,18 @@ internal sealed class LockWorkload(
             catch (VolumeException another) when (another.Problem is VolumeProblem.Exists or VolumeProblem.NotFound)
             {
                 // The next turn opens it; or the map is of a monitor that is behind, and knows no pool yet.
+                cluster.Coverage.Excuse("lock", another);
             }
             catch (ObjectOperationException full)
                 when (full.Result is ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt)
             {
-                // The next turn tries again.
+                cluster.Coverage.Excuse("lock", full); // the next turn tries again
             }
         }
         catch (ObjectOperationException e)
             when (e.Result is ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt)
         {
-            // The next turn tries again.
+            cluster.Coverage.Excuse("lock", e); // the next turn tries again
         }
 
         return null;

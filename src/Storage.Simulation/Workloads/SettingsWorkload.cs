@@ -162,6 +162,7 @@ internal sealed class SettingsWorkload : Workload
 
         ReadOnlyMemory<byte>? GiveUp(string why)
         {
+            _cluster.Coverage.Count("settings.outcome_unknown");
             History.Leave(entry);
             _cluster.Trace.Add(TraceKind.Complete, _name, Loop.TrueNow, $"#{entry.Id} unknown: {why}");
             return null;

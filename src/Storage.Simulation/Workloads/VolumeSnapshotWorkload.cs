@@ -141,7 +141,7 @@ internal sealed class VolumeSnapshotWorkload(
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
             {
-                // An attempt before this one went through.
+                cluster.Coverage.Excuse("snapshot", e); // an attempt before this one went through
             }
         });
         Note($"{shot.Name} is removed");
@@ -202,6 +202,7 @@ internal sealed class VolumeSnapshotWorkload(
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.Exists)
             {
+                cluster.Coverage.Excuse("snapshot", e);
                 return; // the attempt before was carried out after all
             }
             catch (VolumeException e) when (e.Problem is VolumeProblem.Conflict or VolumeProblem.NotFound)

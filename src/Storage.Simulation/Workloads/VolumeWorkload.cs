@@ -255,6 +255,7 @@ internal sealed class VolumeWorkload(
             when (e.Result is ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt)
         {
             // It may have been done in part; what this handle knows of the size is not certain any more.
+            coverage.Excuse("resize", e);
             entries.ForEach(History.Leave);
             await _store.RefreshAsync(open);
             Note($"resize to {size}: {e.Result}");
