@@ -164,16 +164,16 @@ public sealed partial class ObjectClient
             _routes.Adopt(operation, pool);
         }
 
-        switch (_owners.TryUse(operation.Context.LockOwner) ? operation.Lane?.Fate : null)
+        switch (operation.Lane?.Fate)
         {
-            case LaneFate.Same:
+            case LaneFate.Same when _owners.TryUse(operation.Context.LockOwner):
                 if (operation.SentOn is { } sent && !ReferenceEquals(sent, operation.Lane.Session))
                 {
                     MarkUnsent(operation);
                 }
 
                 break;
-            case LaneFate.NewInterval:
+            case LaneFate.NewInterval when _owners.TryUse(operation.Context.LockOwner):
                 if (operation.SentOn is not null)
                 {
                     MarkUnsent(operation);
@@ -201,7 +201,7 @@ public sealed partial class ObjectClient
                 _refused.Enqueue((operation, operation.Sequence, ResultCode.NoSuchPool));
                 break;
             default:
-                // No PG yet, or its pool was split; or it is to be refused.
+                // No PG yet, or its pool was split; or its lock's owner is fenced, and it is refused there.
                 if (operation.SentOn is not null)
                 {
                     MarkUnsent(operation);

@@ -31,8 +31,10 @@ public static class RetiredNames
     /// <param name="before">The value so far; null for none.</param>
     /// <param name="pool">The id of the pool that gives its name up; 0 for a namespace.</param>
     /// <param name="time">When.</param>
-    /// <param name="epoch">In which epoch; none below <see cref="FormatLevel.BackupEpochs"/>.</param>
-    public static string After(string? before, long pool, long time, Epoch epoch = default)
+    public static string After(string? before, long pool, long time) => After(before, pool, time, Epoch.None);
+
+    /// <summary>The same with the epoch, which is none below <see cref="FormatLevel.BackupEpochs"/>.</summary>
+    public static string After(string? before, long pool, long time, Epoch epoch)
     {
         Retirement earlier = pool == 0 ? default : EndOfOthers(before, pool);
         return string.Create(CultureInfo.InvariantCulture, $"{time} {pool} {earlier.Time}")
