@@ -77,7 +77,7 @@ public sealed class TierDrainTests
 
         string line = _cluster.Health().Single(finding => finding.Code == "TIER_DRAIN_STALLED").Detail[0];
         Assert.Contains("object 'two?lines' of pg 2.3 exists in two tiers", line);
-        Assert.Contains("'storage pg mark-unfound-lost 2.3 delete'", line);
+        Assert.Contains("'storage pg mark-unfound-lost 2.3 delete --yes-i-really-mean-it'", line);
 
         _cluster.Drain("hdd", cancel: true);
         Assert.DoesNotContain("TIER_DRAIN_STALLED", _cluster.HealthCodes());

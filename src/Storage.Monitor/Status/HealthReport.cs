@@ -440,7 +440,7 @@ public static class HealthReport
                 + "because disks came back with an older state",
             [.. outdated.Select(view => $"pg {view.Group}: {view.Report!.OutdatedObjects} outdated")],
             "'storage lost ls' names them: run 'storage lost repair', check or restore that data, and then accept it "
-                + "with 'storage pg mark-unfound-lost PG revert'"
+                + "with 'storage pg mark-unfound-lost PG revert --yes-i-really-mean-it'"
         );
         PgView[] unsure = [.. views.Where(view => view.Report is { LostLog.IsOpen: true })];
         Add(
@@ -453,8 +453,9 @@ public static class HealthReport
                     + (view.Report!.LostLog.AwaitsInventory ? "waits for its inventory" : "has an older copy")
                 ),
             ],
-            "for each pg with an older copy, 'storage pg mark-unfound-lost PG revert' accepts its data, and 'delete' "
-                + "gives it up; the inventory follows by itself when all pgs of the pool are active"
+            "for each pg with an older copy, 'storage pg mark-unfound-lost PG revert --yes-i-really-mean-it' accepts "
+                + "its data, and 'delete' in place of 'revert' gives it up; the inventory follows by itself when all "
+                + "pgs of the pool are active"
         );
 
         static string PartsOf(PgView[] some) =>
