@@ -64,6 +64,7 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
     {
         if (_open)
         {
+            Time.Ask(_connection!); // who doubts its map may have been paused, and then its time is old too
             _body.Clear();
             _body.WriteByte(1);
             _body.WriteUInt64(question);

@@ -165,7 +165,7 @@ public sealed partial class S3Gateway
     {
         string requestId = RandomText.Hex(16);
         DateTimeOffset began = _time.GetUtcNow();
-        var outcome = new RequestOutcome();
+        var outcome = new RequestOutcome { Start = new(_time.GetTimestamp(), began) };
         using Activity? span = Tracing.IsTurn() ? Tracing.Begin("S3", context.Request.Headers.TraceParent) : null;
         _forwarded.Apply(context);
         _cors.Attach(context, outcome);

@@ -73,6 +73,53 @@ public sealed class LateWriteTests
         }
     }
 
+    // Its client has gone, but the gateway's machine was paused, and has heard neither that nor how long it took.
+    [Theory]
+    [InlineData("PUT", true)]
+    [InlineData("PUT", false)]
+    [InlineData("DELETE", true)]
+    [InlineData("DELETE", false)]
+    public async Task AWriteInAPausedMachineNeverReplacesANewerOne(string method, bool hearsTimeOnWaking)
+    {
+        S3World world = await S3World.CreateAsync();
+        RawClient other = At(world, world.Cluster);
+        await other.DoAsync("PUT /box");
+        var clock = new Storage.Tests.Kit.Reactor.SteppedClock(TimeProvider.System);
+        for (int step = 1, seen = 1; seen >= step; step++)
+        {
+            (clock.Ahead, seen) = (-TimeSpan.FromMinutes(1), 0);
+            await At(world, world.Cluster, clock).DoAsync("PUT /box/key", "first");
+            var paused = new FrozenClient(world.Cluster, async () =>
+            {
+                if (++seen == step)
+                {
+                    await other.DoAsync("PUT /box/key", "newer");
+                    clock.Ahead = hearsTimeOnWaking ? default : clock.Ahead;
+                }
+            }) { Confirmed = () => clock.Ahead = default };
+
+            int status = await At(world, paused, clock)
+                .StatusAsync($"{method} /box/key", method == "PUT" ? "late" : "");
+
+            Assert.True(seen >= step || status < 300, $"an undisturbed request has ended with {status}");
+            Assert.True(seen < step || (await other.SendAsync("GET /box/key")).Text == "newer", $"at step {step}");
+        }
+    }
+
+    [Fact]
+    public async Task AnObjectThatIsDatedInTheFutureCanBeReplaced()
+    {
+        S3World world = await S3World.CreateAsync();
+        var ahead = new Storage.Tests.Kit.Reactor.SteppedClock(TimeProvider.System) { Ahead = TimeSpan.FromMinutes(1) };
+        RawClient right = At(world, world.Cluster);
+        await right.DoAsync("PUT /box");
+        await At(world, world.Cluster, ahead).DoAsync("PUT /box/key", "first");
+
+        await right.DoAsync("PUT /box/key", "second");
+
+        Assert.Equal("second", (await right.SendAsync("GET /box/key")).Text);
+    }
+
     [Fact]
     public async Task AfterAFreezeTheWritesThatHaveWaitedAreCutOffOrRefused()
     {
@@ -103,8 +150,11 @@ public sealed class LateWriteTests
         }
     }
 
-    private static RawClient At(S3World world, IObjectClient client) =>
-        RawClient.Of(new S3Gateway(client, world.Options, TimeProvider.System, NullLogger.Instance), world.User);
+    private static RawClient At(S3World world, IObjectClient client, TimeProvider? time = null) =>
+        RawClient.Of(
+            new S3Gateway(client, world.Options, time ?? TimeProvider.System, NullLogger.Instance),
+            world.User
+        );
 
     private static async Task<(string Request, string Body)> UploadAsync(RawClient client)
     {
@@ -130,6 +180,14 @@ public sealed class LateWriteTests
     // The operation at which it freezes has been sent, so no cancellation holds that one back.
     private sealed class FrozenClient(IObjectClient inner, Func<Task> onItsWay) : PassingClient(inner)
     {
+        public Action? Confirmed { get; init; }
+
+        public override ValueTask<Cluster.ClusterMap> ConfirmMapAsync(CancellationToken cancellation = default)
+        {
+            Confirmed?.Invoke();
+            return base.ConfirmMapAsync(cancellation);
+        }
+
         public override async ValueTask<OperationResult> ExecuteAsync(
             long pool,
             string objectName,

@@ -38,6 +38,9 @@ internal sealed record BucketAccess(
     /// <summary>It is about the object that a copy reads, not about the one that it makes.</summary>
     internal bool IsSource { get; init; }
 
+    /// <inheritdoc cref="RequestOutcome.Start"/>
+    internal RequestStart? Start { get; init; }
+
     /// <summary>Told of the bucket before the request is judged.</summary>
     internal Action<BucketRecord>? Found { get; init; }
 

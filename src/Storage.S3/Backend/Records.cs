@@ -314,8 +314,18 @@ internal sealed record BucketRecord : IVersioned
     [JsonIgnore]
     public bool TakesCopies { get; set; }
 
+    /// <summary>When the request began for which it was found; null for other work.</summary>
+    internal Protocol.RequestStart? Start { get; set; }
+
     /// <summary>The same for a later request.</summary>
-    internal BucketRecord Remember() => this with { IsRemembered = true, Judge = null, TakesCopies = false };
+    internal BucketRecord Remember() =>
+        this with
+        {
+            IsRemembered = true,
+            Judge = null,
+            TakesCopies = false,
+            Start = null,
+        };
 
     /// <summary>Notes that it held when this request began or later. What the request may do is settled with
     /// that.</summary>

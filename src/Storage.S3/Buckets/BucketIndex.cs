@@ -159,22 +159,31 @@ internal sealed class BucketIndex(Pool pool)
             );
             if (nullPlace == missing)
             {
-                return Judged(history);
+                return await JudgedAsync(history);
             }
 
             byte[] name = IndexNames.Version(key, nullPlace);
             if (await GetAsync(bucket, key, name, cancellation) is { } raw)
             {
-                return Judged(history with { Asked = StoredVersion.Read(name, raw) });
+                return await JudgedAsync(history with { Asked = StoredVersion.Read(name, raw) });
             }
 
             missing = nullPlace; // it has moved since
         }
 
         // Of a version that is asked for, its own access control list counts.
-        KeyHistory Judged(KeyHistory history)
+        async ValueTask<KeyHistory> JudgedAsync(KeyHistory history)
         {
             bucket.Judge?.Invoke((version is null ? history.Current : history.Asked)?.Entry);
+            if (
+                bucket.Start is { } start
+                && (history.Current ?? history.Marker)?.Entry is { } newest
+                && start.IsOvertakenBy(newest)
+            )
+            {
+                await start.ExpectNoPauseAsync(newest, pool, cancellation);
+            }
+
             return history;
         }
     }

@@ -375,6 +375,7 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
 
     private static S3Exception? RefusalOf(BucketAccess access, BucketRecord bucket)
     {
+        bucket.Start = access.Start;
         access.Found?.Invoke(bucket);
         return access.Refusal(bucket);
     }

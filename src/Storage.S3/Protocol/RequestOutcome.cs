@@ -21,6 +21,9 @@ internal sealed class RequestOutcome
     private readonly List<TouchedObject> _objects = [];
     private int _told;
 
+    /// <summary>When it began; null if no client has sent it.</summary>
+    internal RequestStart? Start { get; init; }
+
     /// <summary>What was asked for; null if the request did not come so far.</summary>
     internal BucketAccess? Access { get; set; }
 

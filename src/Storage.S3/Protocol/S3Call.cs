@@ -56,6 +56,7 @@ internal sealed record S3Call(
             {
                 Request = Request,
                 Version = Version,
+                Start = Outcome.Start,
                 Found = CorsAnswer.Prepare(Context, Outcome),
             },
         };

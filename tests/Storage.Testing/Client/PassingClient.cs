@@ -19,7 +19,7 @@ public abstract class PassingClient(IObjectClient inner) : IObjectClient
     public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default) =>
         inner.WaitForMapAsync(atLeast, cancellation);
 
-    public ValueTask<ClusterMap> ConfirmMapAsync(CancellationToken cancellation = default) =>
+    public virtual ValueTask<ClusterMap> ConfirmMapAsync(CancellationToken cancellation = default) =>
         inner.ConfirmMapAsync(cancellation);
 
     public abstract ValueTask<OperationResult> ExecuteAsync(
