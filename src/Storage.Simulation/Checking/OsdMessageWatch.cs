@@ -20,6 +20,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
 
     private readonly PeerPromiseWatch _promises = new(cluster, node);
     private readonly CopyLimitWatch _copies = new(node);
+    private readonly RepairWatch _repairs = new(node);
 
     // A message under way in the process, and what the copy was before it.
     private (PgId Group, Epoch Sent, CopyState Was)? _outdated;
@@ -145,6 +146,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
     public void OnSending(PeerIdentity peer, MessageType type, ReadOnlySpan<byte> body)
     {
         _copies.OnSending(type, body);
+        _repairs.OnSending(type, body);
         if (type == OsdMessageType.Remove)
         {
             PgId removed = GroupHeader.Of(body).Group;
@@ -288,7 +290,12 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
         }
     }
 
-    private bool IsFenced(ulong client) => node.Map is { } map && map.Blocklist.ContainsKey(client);
+    private bool IsFenced(ulong client) =>
+        node.Map is { } map
+        && (
+            map.Blocklist.ContainsKey(client)
+            || (cluster.FencedOwners.TryGetValue(client, out Epoch since) && map.Epoch >= since)
+        );
 
     private PgId? GroupOf(long pool, uint hash) =>
         node.Map?.FindPool(pool) is { } info ? ClusterMap.GroupOf(info, hash) : null;

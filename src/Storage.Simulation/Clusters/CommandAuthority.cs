@@ -84,6 +84,8 @@ internal sealed class CommandAuthority(SimulatedCluster cluster) : IVolumeAuthor
             DurationSeconds = isShort ? 1u : 30 * 86_400,
             Kind = BlocklistKind.LockOwner,
         };
-        return new Epoch((await cluster.CommandAsync("BlocklistAdd", request, ChangeReply.Parser)).Epoch);
+        var epoch = new Epoch((await cluster.CommandAsync("BlocklistAdd", request, ChangeReply.Parser)).Epoch);
+        cluster.FencedOwners.TryAdd(lockOwner, epoch);
+        return epoch;
     }
 }

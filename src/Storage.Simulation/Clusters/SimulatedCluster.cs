@@ -182,6 +182,9 @@ internal sealed class SimulatedCluster
 
     public ReceiptWatch Receipts { get; }
 
+    /// <summary>The owners of locks that were ever fenced, each with an epoch in which it was.</summary>
+    public Dictionary<ulong, Epoch> FencedOwners { get; } = [];
+
     /// <summary>Holds what health says against the truth.</summary>
     public HealthWatch Health { get; }
 
