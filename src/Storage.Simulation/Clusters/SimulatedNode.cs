@@ -93,7 +93,8 @@ internal abstract class SimulatedNode
 
     /// <summary>Ends the process when it is about to have an effect.</summary>
     /// <param name="effects">Effects that it still has before.</param>
-    public void CrashAfter(int effects)
+    /// <param name="died">Called when it has ended.</param>
+    public void CrashAfter(int effects, Action? died = null)
     {
         if (IsRunning)
         {
@@ -104,6 +105,7 @@ internal abstract class SimulatedNode
                 if (Starts == life)
                 {
                     Crash();
+                    died?.Invoke();
                 }
             });
         }

@@ -552,11 +552,20 @@ internal sealed partial class FaultDriver
                 : Now(FaultKind.CrashMonitor, length, _cluster.Monitors.IndexOf((MonitorNode)node), number)
         );
 
+    // A process that has few effects dies after the fault's time. Its outage then begins with its death.
     private void DieAtEffect(SimulatedNode node, TimeSpan length, int effects)
     {
         if (node.IsRunning)
         {
-            node.CrashAfter(effects);
+            TimeSpan end = _cluster.Loop.Now + length;
+            node.CrashAfter(effects, died: () =>
+            {
+                if (_cluster.Loop.Now >= end)
+                {
+                    _cluster.Disturb(length);
+                    After(length, node.Start);
+                }
+            });
             After(length, node.Start);
         }
     }

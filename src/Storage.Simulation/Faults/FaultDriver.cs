@@ -254,8 +254,7 @@ internal sealed partial class FaultDriver
             case FaultKind.CrashAtEffect:
                 SimulatedNode victim = osd is null || fault.Targets[2] % 4 == 0 ? any : osd;
                 done = victim.IsRunning;
-                victim.CrashAfter(fault.Targets[3] % 40);
-                After(fault.Duration, victim.Start);
+                DieAtEffect(victim, fault.Duration, fault.Targets[3] % 40);
                 break;
             case FaultKind.PowerLoss:
                 PowerLoss(fault, daemons);
