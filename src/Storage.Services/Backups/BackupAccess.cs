@@ -114,10 +114,9 @@ internal sealed class BackupAccess
     {
         (VolumeName volume, DateTimeOffset? time) = ParseBackup(text);
         IReadOnlyList<BackupName> backups = await repository.ListAsync(volume.ToString(), cancellation);
-        BackupName? found = time is null
-            ? await BackupOrder.FindNewestAsync(repository, backups, Horizon, cancellation)
-            : backups.LastOrDefault(backup => backup.Time <= time);
-        return found ?? throw NoBackup(text, backups);
+        IReadOnlyList<BackupName> meant = time is { } until ? BackupOrder.SelectMeant(backups, until) : backups;
+        return await BackupOrder.FindNewestAsync(repository, meant, Horizon, cancellation)
+            ?? throw NoBackup(text, backups);
     }
 
     /// <summary>The refusal of a name that none of its volume's backups has.</summary>

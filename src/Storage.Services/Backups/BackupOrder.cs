@@ -23,6 +23,17 @@ internal static class BackupOrder
                 .LastOrDefault()
                 .Name;
 
+    /// <summary>Selects the backups that a time can mean: those that bear exactly this time, or else those of the last
+    /// day up to it that has any. Earlier days are left out, since a backup that was dated a year too early would
+    /// otherwise answer for every day of that year.</summary>
+    public static BackupName[] SelectMeant(IEnumerable<BackupName> backups, DateTimeOffset time) =>
+        backups
+            .Where(backup => backup.Time <= time)
+            .GroupBy(backup => backup.Time == time ? -1 : (time - backup.Time).Days)
+            .MinBy(day => day.Key)
+            ?.ToArray()
+        ?? [];
+
     /// <summary>Sorts backups that have one name, the oldest first. Dates decide only between volumes that have had
     /// the same name, and for a backup that cannot be read. A date after the horizon counts for nothing there.
     /// </summary>

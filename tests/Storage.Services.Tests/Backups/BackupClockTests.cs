@@ -44,6 +44,25 @@ public sealed class BackupClockTests : IDisposable
 
     [Fact]
     [Trait("Length", "long")]
+    public void ADayMeansItsLastBackupByOrderAndATimeMeansTheBackupThatBearsIt() =>
+        _backups.Run(async () =>
+        {
+            await _backups.AddTargetAsync();
+            await _world.CreateAsync("disk", 1);
+            DateTimeOffset now = _world.Store.Time.GetUtcNow();
+            TimeSpan toNoon = TimeSpan.FromHours(-12) - now.UtcDateTime.TimeOfDay;
+            string first = (await BackUpAsync(1, _world.Ahead(toNoon))).Time;
+            await BackUpAsync(2, _world.Ahead(toNoon - TimeSpan.FromMinutes(3)));
+            await BackUpAsync(3, _world.Ahead(TimeSpan.FromDays(-400)));
+
+            await _backups.RestoreAsync($"pool/disk@{first[..10]}", "pool/second");
+            await _world.ExpectAsync("second", 2);
+            await _backups.RestoreAsync($"pool/disk@{first}", "pool/first");
+            await _world.ExpectAsync("first", 1);
+        });
+
+    [Fact]
+    [Trait("Length", "long")]
     public void AMachineWithAWrongClockDatesBackupsRightAndRemovesNone() =>
         _backups.Run(async () =>
         {
