@@ -208,6 +208,18 @@ public sealed class ScheduleTests
         });
 
     [Fact]
+    public void DueTimesThatOnlyAWrongClockHasPassedAreNotMissed() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await CreateAsync(Request());
+            await RunAtAsync(TimeSpan.FromDays(40));
+            Assert.NotEqual(0, (await GetAsync()).MissedRuns);
+            await RunAtAsync(TimeSpan.Zero);
+            Assert.Equal(0, (await GetAsync()).MissedRuns);
+        });
+
+    [Fact]
     public void ASnapshotThatAWrongClockHasNamedDoesNotPassForTheRunOfThatTime() =>
         _world.Run(async () =>
         {

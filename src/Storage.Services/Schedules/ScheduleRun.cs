@@ -101,6 +101,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             {
                 // A clock that was ahead has planned this run. The time comes back even if the timing fails.
                 (long planned, _record.Due, _record.MissedFrom) = (_record.Due, Now, 0);
+                _record.Schedule.MissedRuns = 0; // it has counted due times that never came
                 _record.Due = Timing.GoBack(planned, _record.Due);
             }
 

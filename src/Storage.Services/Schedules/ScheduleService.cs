@@ -219,7 +219,11 @@ public sealed class ScheduleService(ClusterServices services)
         (history.Keep, history.Submitter) = (null, "");
         history.MergeFrom(next.Schedule);
         (next.Schedule, next.Tag) = (history, before.Tag);
-        if (HaveSameTimes(next, before) && !there.IsAheadOf(Context.Time.GetUtcNow(), Context.Schedules.Grace))
+        if (there.IsAheadOf(Context.Time.GetUtcNow(), Context.Schedules.Grace))
+        {
+            history.MissedRuns = 0; // a wrong clock has counted due times that never came
+        }
+        else if (HaveSameTimes(next, before))
         {
             (next.Due, next.ActAt, next.Lead, next.Job) = (before.Due, before.Due, before.Lead, before.Job);
         }
