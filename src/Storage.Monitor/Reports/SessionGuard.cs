@@ -58,7 +58,7 @@ internal sealed class SessionGuard(MonitorContext context, MonitorRoster roster,
         session.OpenedAt = context.Loop.Now;
         if (IsOtherSelf(session.Peer))
         {
-            string second = session.Connection!.RemoteAddress.Host;
+            string second = HostOf(session.Connection!);
             router.SubmitRefused(RefusedDaemon.OfClone($"mon.{context.Name}", roster.SelfInfo.Address, second));
         }
     }
@@ -109,8 +109,12 @@ internal sealed class SessionGuard(MonitorContext context, MonitorRoster roster,
     private void Dismiss(IConnection clone, string name, NodeAddress first)
     {
         RefusedDaemon.Dismiss(clone, first);
-        router.SubmitRefused(RefusedDaemon.OfClone(name, first, clone.RemoteAddress.Host));
+        router.SubmitRefused(RefusedDaemon.OfClone(name, first, HostOf(clone)));
     }
+
+    // A connection within one machine has no address.
+    private string HostOf(IConnection clone) =>
+        clone.RemoteAddress.IsNone ? $"the host of mon.{context.Name}" : clone.RemoteAddress.Host;
 
     private void ReportTooOld(IConnection connection)
     {
