@@ -41,9 +41,9 @@ internal sealed class MonitorParts
         Fitness = new MonitorFitness(context, Disk, Driver, Bulletins, Membership, Roster, OwnLinks, QuorumLinks);
         links.IsSick = () => Fitness.IsSick;
         History = new HistoryGuard(context, Driver);
-        var wrongClocks = new WrongClocks();
+        var otherClocks = new ReportedClocks();
         Clocks = new ClockSurvey(context, Peers);
-        TimeKeeper = new TimeKeeper(context, Peers, Clocks);
+        TimeKeeper = new TimeKeeper(context, Peers, Clocks, otherClocks);
         Sites = new SiteProbes(context, Peers, links);
         Publisher = new MapPublisher(context, Sessions);
         var refused = new RefusedDaemons(context, Peers);
@@ -52,7 +52,7 @@ internal sealed class MonitorParts
             context,
             Peers,
             Driver,
-            new ReportHandler(context, exposed, refused, boots, History, BadLinks, clusterNetwork, Roster, wrongClocks)
+            new ReportHandler(context, exposed, refused, boots, History, BadLinks, clusterNetwork, Roster, otherClocks)
         );
         TimeService = new TimeService(context, TimeKeeper, Reports);
         Guard = new SessionGuard(context, Roster, Peers, Reports);
@@ -62,7 +62,7 @@ internal sealed class MonitorParts
             Roster,
             Peers,
             Messenger,
-            () => ClockHealth.Of(context, Roster, Clocks, wrongClocks),
+            () => ClockHealth.Of(context, Roster, Clocks, otherClocks),
             exposed,
             refused,
             Bulletins,

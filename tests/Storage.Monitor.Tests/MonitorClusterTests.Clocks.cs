@@ -153,14 +153,7 @@ public sealed partial class MonitorClusterTests
     [Fact]
     public void ALeapEndsWhenTheClocksReturnOrWhenItsWaitIsOver()
     {
-        var wait = new ConfigSetRequest
-        {
-            Section = "mon",
-            Key = "mon_clock_leap_wait",
-            Value = "60s",
-        };
-        AskRaw(_nodes[0], "ConfigSet", Google.Protobuf.MessageExtensions.ToByteArray(wait));
-        _loop.RunFor(TimeSpan.FromSeconds(3));
+        WaitAMinuteAfterLeaps();
         _nodes.ForEach(node => node.Clock!.Ahead = s_step);
         _loop.RunFor(TimeSpan.FromSeconds(45));
         _nodes.ForEach(node => node.Clock!.Ahead = TimeSpan.Zero);
@@ -189,6 +182,142 @@ public sealed partial class MonitorClusterTests
         }
 
         Assert.Equal(["CLOCK_LEAP"], ClockChecks().Keys);
+    }
+
+    [Theory]
+    [InlineData(1, 40, 0)]
+    [InlineData(1, -40, 0)]
+    [InlineData(1, 40, 20)]
+    [InlineData(1, -40, 20)]
+    [InlineData(3, 40, 0)]
+    public void NoWaitEndsALeapThatTheOtherDaemonsHaveNotMade(int monitors, int days, int minutesOff)
+    {
+        ShrinkTo(monitors);
+        WaitAMinuteAfterLeaps();
+        using ObjectClient witness = ClientOf(_nodes[^1]);
+        TimeSpan leap = TimeSpan.FromDays(days);
+        _nodes.ForEach(node => node.Clock!.Ahead = leap);
+
+        // The daemons on a monitor's host read its clock, so they have one vote.
+        Array.ForEach<ulong>([6, 7, 8], id => ShowClock("mon1", id, () => leap));
+        _loop.RunFor(TimeSpan.FromSeconds(90));
+        AssertNear(TrueTime, TimeOf(witness).GetUtcNow());
+        Node leader = Leader()!;
+        Kill(leader);
+        _loop.RunFor(TimeSpan.FromMinutes(minutesOff));
+        Start(leader);
+        _loop.RunFor(TimeSpan.FromSeconds(90));
+
+        AssertNear(TrueTime, TimeOf(witness).GetUtcNow());
+        Assert.Contains("clocks are set right", TimeOf(witness).Judge().Doubt, StringComparison.Ordinal);
+        Assert.Equal(["CLOCK_LEAP"], ClockChecks().Keys);
+        Assert.StartsWith("the time has leapt on mon.a,", ClockChecks()["CLOCK_LEAP"], StringComparison.Ordinal);
+
+        _nodes.ForEach(node => node.Clock!.Ahead = leap = TimeSpan.Zero);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        Assert.Empty(ClockChecks());
+        AssertTrusted(TimeOf(witness), TrueTime);
+    }
+
+    [Theory]
+    [InlineData(30 * 24 * 60, true)]
+    [InlineData(-30, true)]
+    [InlineData(-90, false)]
+    public void AfterALeapOfMostHostsTheClusterGoesOnByItselfUnlessItLeadsFarBack(int minutes, bool follows)
+    {
+        WaitAMinuteAfterLeaps();
+        TimeSpan leap = TimeSpan.FromMinutes(minutes);
+        _nodes.ForEach(Kill);
+        _nodes.ForEach(node => node.Clock!.Ahead = leap);
+        _nodes.ForEach(Start);
+        ShowClock("one", 6, () => leap);
+        ShowClock("two", 7, () => leap);
+        ShowClock("three", 8, () => TimeSpan.Zero);
+        _loop.RunFor(TimeSpan.FromSeconds(90));
+
+        Assert.Equal([follows ? "CLOCK_WRONG" : "CLOCK_LEAP"], ClockChecks().Keys);
+        AssertNear(follows ? TrueTime + leap : TrueTime, Leader()!.Daemon!.Clock.GetUtcNow());
+    }
+
+    [Theory]
+    [InlineData(2, 40)]
+    [InlineData(20, 40)]
+    [InlineData(20, -40)]
+    public void MonitorsThatHaveStartedWithWrongClocksTakeTheRightTimeAtOnce(int minutesOff, int days)
+    {
+        _loop.RunFor(TimeSpan.FromSeconds(5));
+        _nodes.ForEach(Kill);
+        _loop.RunFor(TimeSpan.FromMinutes(minutesOff));
+        _nodes.ForEach(node => node.Clock!.Ahead = TimeSpan.FromDays(days));
+        _nodes.ForEach(Start);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        Assert.Equal(["CLOCK_LEAP"], ClockChecks().Keys);
+
+        Node first = Leader()!;
+        Kill(first); // the next leader knows that the outage is missing from the kept time
+        _loop.RunFor(TimeSpan.FromSeconds(10));
+        Start(first);
+        _nodes.ForEach(node => node.Clock!.Ahead = TimeSpan.Zero);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        Assert.Empty(ClockChecks());
+        Assert.All(_nodes, node => AssertTrusted(node.Daemon!.Clock, TrueTime));
+    }
+
+    [Fact]
+    public void AnOperatorConfirmsAStepThatIsTooSmallForALeap()
+    {
+        _loop.RunFor(TimeSpan.FromSeconds(5));
+        _nodes.ForEach(node => node.Clock!.Ahead = TimeSpan.FromMinutes(3));
+        _loop.RunFor(TimeSpan.FromSeconds(5));
+        Assert.True(Ask(_nodes[0], "MonConfirmTime", new MonConfirmTimeRequest(), ChangeReply.Parser).Changed);
+        AssertTrusted(Leader()!.Daemon!.Clock, TrueTime.AddMinutes(3));
+    }
+
+    [Fact]
+    public void ProgramsOfOneNameAreNamedOnceForEachWrongTime()
+    {
+        ShowClock("one", 6, () => s_step);
+        ShowClock("one", 7, () => s_step);
+        ShowClock("one", 8, () => -s_step);
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        Assert.Equal("2 clocks are wrong", ClockChecks()["CLOCK_WRONG"]);
+    }
+
+    private void WaitAMinuteAfterLeaps()
+    {
+        var wait = new ConfigSetRequest
+        {
+            Section = "mon",
+            Key = "mon_clock_leap_wait",
+            Value = "60s",
+        };
+        AskRaw(_nodes[0], "ConfigSet", Google.Protobuf.MessageExtensions.ToByteArray(wait));
+        _loop.RunFor(TimeSpan.FromSeconds(3));
+    }
+
+    // Stands for a daemon with a wall clock of its own, which asks the first monitor for the time.
+    private void ShowClock(string host, ulong id, Func<TimeSpan> ahead)
+    {
+        ITransport transport = _network.CreateTransport(host, new PeerIdentity(EntityKind.Client, id, id), Fsid);
+        var machine = new SteppedClock(_loop.TimeProvider);
+        var asker = new TimeAsker(new TimeFollower(machine));
+        IConnection? connection = null;
+        Tick();
+
+        void Tick()
+        {
+            machine.Ahead = ahead();
+            if (connection is { IsAlive: true })
+            {
+                asker.Follower.Tick(connection);
+            }
+            else
+            {
+                connection = transport.Connect(_nodes[0].Options.Self.Address, asker);
+            }
+
+            _loop.Schedule(TimeSpan.FromSeconds(1), _ => Tick(), null);
+        }
     }
 
     private static TimeProvider TimeOf(IObjectClient client) => client.Clock!;
@@ -231,5 +360,17 @@ public sealed partial class MonitorClusterTests
         }
 
         _loop.RunFor(TimeSpan.FromSeconds(3));
+    }
+
+    private sealed record TimeAsker(TimeFollower Follower) : IConnectionHandler
+    {
+        public void OnOpened(IConnection connection) => Follower.Ask(connection);
+
+        public void OnMessage(IConnection connection, in Message message) =>
+            Follower.OnAnswer(connection, message.Body);
+
+        public void OnDrained(IConnection connection) { }
+
+        public void OnClosed(IConnection connection, CloseReason reason) { }
     }
 }

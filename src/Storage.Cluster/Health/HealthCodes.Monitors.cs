@@ -148,9 +148,10 @@ public static partial class HealthCodes
             "CLOCK_LEAP",
             """
             Most monitors' clocks have leapt by more than 5 minutes, or no monitor ran for an hour. Nothing expires
-            until the time that the check names, which is at most a day away.
+            until the time that the check names, which is at most a day away. No wait ends a leap back by more than an
+            hour, or a leap that the other daemons' clocks have not made.
             """,
-            "If the clocks are wrong, set them before then. If they are right, wait, or run `storage mon confirm-time`."
+            "If the monitors' clocks are wrong, set them. If they are right, run `storage mon confirm-time`."
         );
 
     public static HealthCode NotifyFailing { get; } =

@@ -46,12 +46,12 @@ public sealed class CarriedTime(TimeProvider machine)
         }
 
         (TimeReading taken, TimeSpan passed) = (anchor.Reading, now - anchor.TakenAt);
-        return new TimeReading(
-            now < anchor.ConfirmedUntil ? taken.State : TimeState.Unconfirmed,
-            taken.Kept + passed,
-            taken.Leap,
-            taken.Wait > passed ? taken.Wait - passed : TimeSpan.Zero
-        );
+        return taken with
+        {
+            State = now < anchor.ConfirmedUntil ? taken.State : TimeState.Unconfirmed,
+            Kept = taken.Kept + passed,
+            Wait = taken.Wait > passed ? taken.Wait - passed : TimeSpan.Zero,
+        };
     }
 
     private sealed record Anchor(TimeReading Reading, TimeSpan TakenAt, TimeSpan ConfirmedUntil);

@@ -38,13 +38,17 @@ public sealed class ClusterClock(TimeProvider machine, Func<TimeReading> read) :
         + (error > TimeSpan.Zero ? " ahead of" : " behind");
 
     /// <summary>Says how the monitors' clocks have leapt, and how long destructive work waits.</summary>
-    public static string DescribeLeap(TimeReading reading) =>
-        string.Create(
-            CultureInfo.InvariantCulture,
-            $"the monitors' clocks show {reading.Kept + reading.Leap:yyyy-MM-dd HH:mm} UTC, which is "
-                + $"{Describe(reading.Leap)} the time that the cluster has kept, so nothing expires until they show "
-                + $"{reading.Kept + reading.Leap + reading.Wait:yyyy-MM-dd HH:mm} UTC"
-        );
+    public static string DescribeLeap(TimeReading reading)
+    {
+        DateTimeOffset shown = reading.Kept + reading.Leap;
+        string witnesses = reading.IsContradicted ? ". The other daemons' clocks disagree with them" : "";
+        string end = reading.IsHeld ? "the monitors' clocks are set right" : $"they show {Text(shown + reading.Wait)}";
+        return $"the monitors' clocks show {Text(shown)}, which is {Describe(reading.Leap)} the time that the cluster "
+            + $"has kept{witnesses}, so nothing expires until {end}";
+
+        static string Text(DateTimeOffset time) =>
+            string.Create(CultureInfo.InvariantCulture, $"{time:yyyy-MM-dd HH:mm} UTC");
+    }
 
     /// <summary>Returns a clock with the same time, and with the timers of another provider.</summary>
     public ClusterClock On(TimeProvider timers) => timers as ClusterClock ?? new ClusterClock(timers, read);
@@ -80,6 +84,7 @@ public sealed class ClusterClock(TimeProvider machine, Func<TimeReading> read) :
     // machine's clock has not leapt, it is a witness for the kept time.
     private DateTimeOffset NowBy(TimeReading reading) =>
         reading.State == TimeState.Unknown ? machine.GetUtcNow()
+        : reading.MayLag ? (machine.GetUtcNow() is var own && own > reading.Kept ? own : reading.Kept)
         : reading.Leap > TimeSpan.Zero && (machine.GetUtcNow() - reading.Kept).Duration() > Tolerance
             ? reading.Kept + reading.Leap
         : reading.Kept;

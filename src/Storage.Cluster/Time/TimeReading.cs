@@ -15,14 +15,14 @@ public enum TimeState : byte
     Agreed = 2,
 }
 
-/// <summary>What the monitors say of the time at one moment. Encoded, it is the state u8, and the other fields as
-/// ticks of 100 ns, i64 each.</summary>
+/// <summary>What the monitors say of the time at one moment. Encoded, it is the state u8, the three times as ticks
+/// of 100 ns, i64 each, and <see cref="IsContradicted"/> and <see cref="IsResumed"/> as a byte each.</summary>
 /// <param name="State">How well the time is known.</param>
 /// <param name="Kept">The time that the monitors keep. It runs evenly, and does not follow a leap of their clocks
 /// until that is accepted.</param>
 /// <param name="Leap">How far most monitors' clocks have leapt away from <paramref name="Kept"/>; zero if they have
 /// not.</param>
-/// <param name="Wait">How long it takes until that leap is accepted.</param>
+/// <param name="Wait">How long it takes until that leap is accepted, unless it <see cref="IsHeld"/>.</param>
 public readonly record struct TimeReading(
     TimeState State,
     DateTimeOffset Kept,
@@ -35,6 +35,24 @@ public readonly record struct TimeReading(
     public const long LatestUnixMilliseconds = 1000 * 365 * TimeSpan.MillisecondsPerDay;
 
     private const long MostTicks = LatestUnixMilliseconds * TimeSpan.TicksPerMillisecond;
+
+    /// <summary>A longer time without any monitor cannot be told from a leap of the clocks.</summary>
+    public static TimeSpan LongestOutage { get; } = TimeSpan.FromHours(1);
+
+    /// <summary>Whether the other daemons' clocks have mostly not made the leap.</summary>
+    public bool IsContradicted { get; init; }
+
+    /// <summary>Whether the kept time was taken from the monitors' record at their start, and no clocks have agreed
+    /// with it since. It then lacks the time for which no monitor ran.</summary>
+    public bool IsResumed { get; init; }
+
+    /// <summary>Whether no wait ends the leap, but only an operator. What is dated too early expires too early, so the
+    /// time goes back by itself no further than a start of the monitors can have put it ahead.</summary>
+    public bool IsHeld => IsContradicted || Leap < -LongestOutage;
+
+    /// <summary>Whether the kept time may lag by any length for as long as the leap lasts, so that a later clock is the
+    /// better guess.</summary>
+    public bool MayLag => IsResumed && IsHeld;
 
     /// <summary>Reads a length of time in ticks.</summary>
     /// <exception cref="MalformedDataException">The bytes end, or it is longer than 1000 years.</exception>
@@ -51,6 +69,10 @@ public readonly record struct TimeReading(
         (TimeSpan leap, TimeSpan wait) = (ReadSpan(ref reader), ReadSpan(ref reader));
         return state <= TimeState.Agreed && IsTime(kept) && IsTime(kept + leap.Ticks) && wait >= TimeSpan.Zero
             ? new TimeReading(state, new DateTimeOffset(kept, TimeSpan.Zero), leap, wait)
+            {
+                IsContradicted = reader.ReadBoolean(),
+                IsResumed = reader.ReadBoolean(),
+            }
             : throw new MalformedDataException("a reading of the cluster's time is out of range");
     }
 
@@ -61,6 +83,8 @@ public readonly record struct TimeReading(
         writer.WriteInt64(Kept.UtcTicks);
         writer.WriteInt64(Leap.Ticks);
         writer.WriteInt64(Wait.Ticks);
+        writer.WriteBoolean(IsContradicted);
+        writer.WriteBoolean(IsResumed);
     }
 
     /// <summary>How far a wall clock is ahead. During a leap nobody knows which of the two times is right, so the

@@ -123,8 +123,9 @@ public enum MessageType : ushort
     /// and how well it is.</summary>
     MonitorBulletin = 0x18C,
 
-    /// <summary>Within a <see cref="MonitorForward"/>: the name of a daemon or client, and by how many ticks of 100 ns
-    /// its clock is ahead, i64.</summary>
+    /// <summary>Within a <see cref="MonitorForward"/>: the name and the host of a daemon or client; its clock's error,
+    /// and how far that clock is ahead of the kept time, as ticks of 100 ns, i64 each. It is sent for a wrong clock,
+    /// and for every clock during a leap.</summary>
     WrongClock = 0x18D,
 
     /// <summary>Client → OSD: <see cref="OperationRequest"/>.</summary>

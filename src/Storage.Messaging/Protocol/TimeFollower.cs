@@ -7,7 +7,8 @@ namespace Storage.Messaging;
 /// ns, i64 each. The answer has the version, <paramref name="AskedAt"/>, and a <see cref="TimeReading"/>.</summary>
 /// <param name="AskedAt">The sender's monotonic clock.</param>
 /// <param name="Error">How far the sender's wall clock is ahead, by the last answer.</param>
-public readonly record struct TimeQuestion(TimeSpan AskedAt, TimeSpan Error)
+/// <param name="Shown">What the sender's wall clock shows, as the time since 1970.</param>
+public readonly record struct TimeQuestion(TimeSpan AskedAt, TimeSpan Error, TimeSpan Shown)
 {
     internal const byte FormatVersion = 1;
 
@@ -17,7 +18,11 @@ public readonly record struct TimeQuestion(TimeSpan AskedAt, TimeSpan Error)
     {
         var reader = new WireReader(body);
         reader.ReadVersion(FormatVersion, "question for the time");
-        return new TimeQuestion(TimeReading.ReadSpan(ref reader), TimeReading.ReadSpan(ref reader));
+        return new TimeQuestion(
+            TimeReading.ReadSpan(ref reader),
+            TimeReading.ReadSpan(ref reader),
+            TimeReading.ReadSpan(ref reader)
+        );
     }
 
     /// <summary>Writes the message.</summary>
@@ -26,6 +31,7 @@ public readonly record struct TimeQuestion(TimeSpan AskedAt, TimeSpan Error)
         writer.WriteByte(FormatVersion);
         writer.WriteInt64(AskedAt.Ticks);
         writer.WriteInt64(Error.Ticks);
+        writer.WriteInt64(Shown.Ticks);
     }
 
     /// <summary>Writes the answer.</summary>
@@ -65,7 +71,7 @@ public sealed class TimeFollower
     {
         if (monitor.Peer.Level >= FormatLevel.ClusterTime)
         {
-            _last = new TimeQuestion(_time.Running, Clock.Error);
+            _last = new TimeQuestion(_time.Running, Clock.Error, Clock.Machine.GetUtcNow() - DateTimeOffset.UnixEpoch);
             _body.Clear();
             _last.Encode(_body);
             monitor.Send(MessageType.ClusterTime, _body.WrittenSpan);

@@ -21,7 +21,12 @@ internal sealed record ClockHealth
     public IReadOnlyList<(string Name, TimeSpan Error)> Others { get; init; } = [];
 
     /// <summary>Takes stock.</summary>
-    public static ClockHealth Of(MonitorContext context, MonitorRoster roster, ClockSurvey survey, WrongClocks others)
+    public static ClockHealth Of(
+        MonitorContext context,
+        MonitorRoster roster,
+        ClockSurvey survey,
+        ReportedClocks others
+    )
     {
         SortedDictionary<ulong, DateTimeOffset> shown = survey.Read();
         return new ClockHealth
@@ -29,7 +34,7 @@ internal sealed record ClockHealth
             Time = context.Carried.Read(),
             Monitors = [.. roster.Monitors.Where(one => shown.ContainsKey(one.Id)).Select(m => (m.Name, shown[m.Id]))],
             IsDisputed = survey.FindAgreed(out bool areMostHeard) is null && areMostHeard,
-            Others = others.At(context.Loop.Now),
+            Others = others.FindWrong(context.Loop.Now),
         };
     }
 
@@ -46,9 +51,11 @@ internal sealed record ClockHealth
             .. Monitors
                 .Select(monitor => (Name: "mon." + monitor.Name, Error: Time.ErrorOf(monitor.Shown)))
                 .Where(monitor => monitor.Error.Duration() > ClusterClock.Tolerance)
-                .Concat(Others)
+                .Concat(Others.Where(other => !Time.MayLag || other.Error < TimeSpan.Zero))
                 .DistinctBy(one =>
-                    one.Name.StartsWith("mon.", StringComparison.Ordinal) ? one.Name.Split(' ')[0] : one.Name
+                    one.Name.StartsWith("mon.", StringComparison.Ordinal)
+                        ? one.Name.Split(' ')[0]
+                        : $"{one.Name} {ClusterClock.Describe(one.Error)}"
                 ),
         ];
         HealthReport.Add(
@@ -75,13 +82,39 @@ internal sealed record ClockHealth
             ],
             $"{FollowServers}, and start the monitors that are down"
         );
+        JudgeLeap(findings);
+    }
+
+    private void JudgeLeap(List<HealthFinding> findings)
+    {
+        const string Confirm = "run 'storage mon confirm-time'";
+        string leapt = string.Join(
+            ", ",
+            Monitors
+                .Where(monitor => (monitor.Shown - Time.Kept).Duration() > ClusterClock.Tolerance)
+                .Select(monitor => "mon." + monitor.Name)
+        );
+        (string summary, string remedy) =
+            Time.IsContradicted
+                ? (
+                    $"the time has leapt on {leapt}, but not on the other daemons, so nothing expires",
+                    $"set the clock of {leapt}. Only if all the other clocks are the wrong ones, {Confirm}"
+                )
+            : Time.IsHeld
+                ? (
+                    "the monitors' clocks have leapt back, so nothing expires",
+                    $"if their clocks are wrong, set them. If they are right, {Confirm}"
+                )
+            : (
+                "the monitors' clocks have leapt, or no monitor ran for long, so nothing expires for now",
+                $"if their clocks are wrong, set them before then. If they are right, wait, or {Confirm}"
+            );
         HealthReport.Add(
             findings,
             HealthCodes.ClockLeap,
-            "the monitors' clocks have leapt, or no monitor ran for long, so nothing expires for now",
+            summary,
             Time.Leap == TimeSpan.Zero ? [] : [ClusterClock.DescribeLeap(Time)],
-            "if their clocks are wrong, set them before then. If they are right, wait, or run "
-                + "'storage mon confirm-time'"
+            remedy
         );
     }
 

@@ -10,12 +10,13 @@ namespace Storage.Monitor.Clocks;
 
 /// <summary>
 /// Keeps the cluster's time. It runs by the monotonic clock, and is pulled slowly towards the time on which most
-/// monitors agree. If that leaps away, the kept time follows only after a wait, or when an operator confirms it. The
-/// leader decides; the others copy its reading, and go on by the same rules while they get none.
+/// monitors agree. If that leaps away, the kept time follows when an operator confirms it, or after a wait unless
+/// the leap <see cref="TimeReading.IsHeld"/>. The leader decides; the others copy its reading, and go on by the same
+/// rules while they get none.
 /// </summary>
 /// <remarks>The record <c>time</c> holds the kept time for the next start of all monitors: ticks of 100 ns since the
 /// year 1, i64.</remarks>
-internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockSurvey survey)
+internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockSurvey survey, ReportedClocks others)
 {
     private const string RecordName = "time";
 
@@ -24,9 +25,6 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
 
     private static readonly TimeSpan s_recordInterval = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan s_leaderSilence = TimeSpan.FromSeconds(10);
-
-    // A longer time without any monitor cannot be told from a leap of the clocks.
-    private static readonly TimeSpan s_longestOutage = TimeSpan.FromHours(1);
 
     private TimeSpan _judgedAt;
     private TimeSpan _followsUntil;
@@ -80,7 +78,7 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
         }
     }
 
-    /// <summary>Adds the admin method that accepts a leap.</summary>
+    /// <summary>Adds the admin method that takes the time of the monitors' clocks at once.</summary>
     public void AddTo(AdminVerbs verbs) =>
         verbs.Change<MonConfirmTimeRequest>("MonConfirmTime", (_, reply) => Confirm(reply));
 
@@ -89,7 +87,7 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
         Judge();
         TimeSpan now = Time.Running;
         TimeReading reading = Time.Read();
-        if (reading.State != TimeState.Agreed)
+        if (survey.FindAgreed(out _) is not { } confirmed)
         {
             throw new RefusedException(
                 RefusalReason.InvalidRequest,
@@ -97,7 +95,7 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
             );
         }
 
-        DateTimeOffset confirmed = reading.Kept + reading.Leap;
+        bool isMoved = (confirmed - reading.Kept).Duration() >= TimeSpan.FromSeconds(1);
         string text = string.Create(
             CultureInfo.InvariantCulture,
             $"the cluster's time is {confirmed.UtcDateTime:yyyy-MM-dd HH:mm} UTC"
@@ -106,7 +104,7 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
         context.Leader.Change(
             (draft, _) =>
             {
-                if (reading.Leap == TimeSpan.Zero || draft.Base.Level < FormatLevel.ClusterTime)
+                if (!isMoved || draft.Base.Level < FormatLevel.ClusterTime)
                 {
                     return Verdict.NoChange;
                 }
@@ -115,7 +113,7 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
                 return Record(draft);
             },
             reply,
-            () => reading.Leap == TimeSpan.Zero ? $"{text}; no leap waits" : $"{text} now, and things expire by it"
+            () => isMoved ? $"{text} now, and things expire by it" : $"{text}; no leap waits"
         );
     }
 
@@ -152,39 +150,55 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
         else if (context.Leader.IsLeading || peers.Leader?.Level is > 0 and < FormatLevel.ClusterTime)
         {
             // Only the leader is sure to have the newest record. Under an older leader there is none.
-            DateTimeOffset kept =
-                Recorded is { } recorded && (agreed < recorded || agreed > recorded + s_longestOutage)
-                    ? recorded
-                    : agreed;
-            Time.Take(Next(new TimeReading(TimeState.Agreed, kept), agreed, TimeSpan.Zero), now);
+            var resumed = new TimeReading(TimeState.Agreed, Recorded ?? agreed) { IsResumed = true };
+            Time.Take(Next(resumed, agreed, TimeSpan.Zero), now);
         }
     }
 
     private TimeReading Next(TimeReading reading, DateTimeOffset agreed, TimeSpan passed)
     {
         TimeSpan leap = agreed - reading.Kept;
+        if (reading.IsResumed && leap >= TimeSpan.Zero && leap <= TimeReading.LongestOutage)
+        {
+            // No monitor ran for that long. If they have started with wrong clocks, this shows once those are set.
+            return new TimeReading(TimeState.Agreed, agreed);
+        }
+
         if (leap.Duration() <= ClusterClock.Tolerance)
         {
             long most = (long)(passed.Ticks * FastestPull);
             return new TimeReading(TimeState.Agreed, reading.Kept.AddTicks(Math.Clamp(leap.Ticks, -most, most)));
         }
 
-        bool isNew = reading.Leap == TimeSpan.Zero || (leap - reading.Leap).Duration() > ClusterClock.Tolerance;
+        // Only the leader hears of the other clocks. The wait begins again when they fall silent, because a new leader
+        // has not heard of them yet.
+        bool isContradicted = context.Leader.IsLeading
+            ? others.Contradict(leap, context.Loop.Now)
+            : reading.IsContradicted;
+        bool isNew =
+            reading.Leap == TimeSpan.Zero
+            || (leap - reading.Leap).Duration() > ClusterClock.Tolerance
+            || isContradicted != reading.IsContradicted;
         TimeSpan longest = KnownSettings.ClockLeapWait.In(context.Map);
         TimeSpan wait = isNew ? leap.Duration() : reading.Wait;
-        wait = wait < longest ? wait : longest;
-        if (context.Leader.IsLeading && (isNew || wait == TimeSpan.Zero))
+        TimeReading waiting = reading with
+        {
+            State = TimeState.Agreed,
+            Leap = isNew ? leap : reading.Leap,
+            Wait = wait < longest ? wait : longest,
+            IsContradicted = isContradicted,
+        };
+        bool follows = waiting.Wait == TimeSpan.Zero && !waiting.IsHeld;
+        if (context.Leader.IsLeading && (isNew || follows))
         {
             context.Leader.Log(
                 EventLevel.Warn,
-                wait == TimeSpan.Zero
+                follows
                     ? $"the cluster follows the monitors' clocks, which were {ClusterClock.Describe(leap)} its time"
-                    : ClusterClock.DescribeLeap(reading with { Leap = leap, Wait = wait })
+                    : ClusterClock.DescribeLeap(waiting)
             );
         }
 
-        return wait == TimeSpan.Zero
-            ? new TimeReading(TimeState.Agreed, agreed)
-            : new TimeReading(TimeState.Agreed, reading.Kept, isNew ? leap : reading.Leap, wait);
+        return follows ? new TimeReading(TimeState.Agreed, agreed) : waiting;
     }
 }

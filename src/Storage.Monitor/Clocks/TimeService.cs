@@ -6,7 +6,8 @@ using Storage.Wire;
 
 namespace Storage.Monitor.Clocks;
 
-/// <summary>Tells daemons and clients the cluster's time, and reports their wrong clocks to the leader.</summary>
+/// <summary>Tells daemons and clients the cluster's time, and reports their clocks to the leader: the wrong
+/// ones, and all during a leap.</summary>
 internal sealed class TimeService(MonitorContext context, TimeKeeper keeper, ReportRouter reports)
 {
     private readonly WireWriter _writer = new();
@@ -20,14 +21,15 @@ internal sealed class TimeService(MonitorContext context, TimeKeeper keeper, Rep
             return;
         }
 
+        TimeReading reading = keeper.Read();
         _writer.Clear();
-        question.Answer(_writer, keeper.Read());
+        question.Answer(_writer, reading);
         connection.Send(MessageType.ClusterTimeReply, _writer.WrittenSpan);
 
         // The clock of a tenant is no matter for the health of the cluster.
         bool isWrong = question.Error.Duration() > ClusterClock.Tolerance;
         if (
-            (isWrong || session.HasWrongClock)
+            (isWrong || session.HasWrongClock || reading.Leap != TimeSpan.Zero)
             && context.Map is { } map
             && session.Principal.RightsIn(map) is { IsOperator: true } or { RunsOsds: true }
         )
@@ -35,7 +37,9 @@ internal sealed class TimeService(MonitorContext context, TimeKeeper keeper, Rep
             session.HasWrongClock = isWrong;
             _writer.Clear();
             _writer.WriteString(NameOf(connection));
+            _writer.WriteString(connection.Label?.Host ?? connection.RemoteAddress.Host ?? "");
             _writer.WriteInt64(question.Error.Ticks);
+            _writer.WriteInt64((DateTimeOffset.UnixEpoch + question.Shown - reading.Kept).Ticks);
             reports.SubmitRepeated(session, MessageType.WrongClock, _writer.WrittenSpan, FormatLevel.ClusterTime);
         }
     }

@@ -23,7 +23,7 @@ internal sealed class ReportHandler(
     BadLinks links,
     ClusterNetworkHealth clusterNetwork,
     MonitorRoster roster,
-    Clocks.WrongClocks wrongClocks
+    Clocks.ReportedClocks clocks
 )
 {
     private const int LongestWarning = 500;
@@ -59,7 +59,8 @@ internal sealed class ReportHandler(
 
         if (message.Type == MessageType.WrongClock)
         {
-            wrongClocks.Note(message.Body.Span, context.Loop.Now); // a monitor has made it, and has checked the rights
+            // A monitor has made it, and has checked the rights.
+            clocks.Note(message.Origin, message.Body.Span, context.Loop.Now);
             return;
         }
 

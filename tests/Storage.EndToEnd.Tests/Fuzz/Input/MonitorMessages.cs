@@ -28,7 +28,8 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
                     MessageType.ClusterTime,
                     new TimeQuestion(
                         TimeSpan.FromSeconds(random.Next(100)),
-                        TimeSpan.FromDays(random.Next(-2, 3))
+                        TimeSpan.FromDays(random.Next(-2, 3)),
+                        TimeSpan.FromDays(random.Next(-400_000, 400_000))
                     ).Encode
                 )
             ),
