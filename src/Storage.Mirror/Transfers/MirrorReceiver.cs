@@ -111,7 +111,7 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
                 _sentBytes + sent
             );
             turn.Site.Progress?.Invoke(Math.Min(1, at.Bytes / (at.Target.Bytes + 1.0)));
-            await (turn.Site.Time.GetElapsedTime(saved) > turn.Site.Times.Renewal ? SaveAsync() : Task.CompletedTask);
+            await (IsSaveDue(turn.Site.Time.GetElapsedTime(saved)) ? SaveAsync() : Task.CompletedTask);
             return goesOn = await pace(sent);
         }
 
@@ -134,6 +134,10 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
             saved = turn.Site.Time.GetTimestamp();
         }
     }
+
+    // The transfer rests while its position is saved, so on slow disks that happens less often.
+    private bool IsSaveDue(TimeSpan sinceLast) =>
+        sinceLast > turn.Site.Times.Renewal && sinceLast > 10 * turn.LastSaveTook;
 
     private static async Task<long> WriteAsync(List<ChangedRange> ranges, VolumeWrites writes)
     {

@@ -33,6 +33,9 @@ internal sealed class MirrorTurn
     /// <summary>Null if there is no such mirror.</summary>
     public MirrorRecord? Found { get; private set; }
 
+    /// <summary>How long the last <see cref="SaveAsync"/> took; zero before the first.</summary>
+    public TimeSpan LastSaveTook { get; private set; }
+
     public MirrorRecord Record =>
         Found
         ?? throw new VolumeException(VolumeProblem.NotFound, $"no mirror {_name}; 'storage mirror status' lists them");
@@ -63,10 +66,14 @@ internal sealed class MirrorTurn
     }
 
     /// <summary>Durable when it returns. Null ends the mirror.</summary>
-    public async Task SaveAsync(MirrorRecord? record) =>
+    public async Task SaveAsync(MirrorRecord? record)
+    {
+        long began = Site.Time.GetTimestamp();
         Found = await Site.Mirrors.PutAsync(_name, record, Cancellation, Site.Turns.If(_name, _own))
             ? record
             : throw new VolumeException(VolumeProblem.Conflict, $"somebody else has taken over mirror {_name}");
+        LastSaveTook = Site.Time.GetElapsedTime(began);
+    }
 
     private async Task TakeAsync()
     {
