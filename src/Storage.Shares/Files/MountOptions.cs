@@ -27,4 +27,7 @@ public sealed record MountOptions(TimeProvider Time, Random Random, PageCache Ca
     /// <summary>A read-only mount goes on without damaged pages, and without the log from its first damage on.
     /// </summary>
     public bool SkipsDamage { get; init; }
+
+    /// <summary>Searches the volume for what a mount that skips damage would lack; null for no search.</summary>
+    internal TreeRebuild? Rebuild { get; init; }
 }

@@ -123,14 +123,12 @@ public sealed class ShareDisk(IVolume data, IVolume metadata, LimitedVolume? lim
         }
     }
 
-    /// <summary>Whether nothing was ever written to the volume.</summary>
+    /// <summary>Whether nothing was ever written to a range of the volume.</summary>
     /// <exception cref="ShareStoppedException">The volume is gone, or may no longer be used.</exception>
-    internal async ValueTask<bool> IsBlankAsync()
+    internal async ValueTask<bool> IsBlankAsync(long offset, long length)
     {
-        // A share that was ever changed has its log and its first pages here, so the rest need not be looked at.
-        long length = Math.Min(Size, 64 << 20);
         var extents = new List<VolumeExtent>();
-        return WasRead(await metadata.ListExtentsAsync(0, length, extents, most: 2))
+        return WasRead(await metadata.ListExtentsAsync(offset, length, extents, most: 2))
             && !extents.Exists(extent => extent.IsAllocated);
     }
 

@@ -19,8 +19,8 @@ internal sealed record ShareLayout(int ZoneBlocks, int RingBytes)
     public const long RoomProbe = FileLimits.BlockBytes;
     public const long SecondSuperblock = 4 << 20;
     public const long Ring = SecondSuperblock + FileLimits.BlockBytes;
+    public const int ShortestRing = (2 << 20) - FileLimits.BlockBytes;
 
-    private const int ShortestRing = (2 << 20) - FileLimits.BlockBytes;
     private const int LongestRing = (32 << 20) - FileLimits.BlockBytes;
 
     public long ZoneBytes => (long)ZoneBlocks * FileLimits.BlockBytes;

@@ -52,6 +52,16 @@ internal static class LogBatch
         return new(place.Position + Pad(batch.Length), checksum);
     }
 
+    /// <summary>The salt and the place that a block states, if it is the beginning of a batch.</summary>
+    public static (ulong Salt, LogPlace Place) HeaderOf(ReadOnlySpan<byte> block) =>
+        (
+            BinaryPrimitives.ReadUInt64LittleEndian(block[8..]),
+            new(
+                BinaryPrimitives.ReadInt64LittleEndian(block[16..]),
+                BinaryPrimitives.ReadUInt32LittleEndian(block[24..])
+            )
+        );
+
     /// <summary>The bytes of header and changes, if a block begins a batch that was written for a position; else 0.
     /// </summary>
     public static int LengthAt(ReadOnlySpan<byte> block, ulong salt, long position) =>

@@ -82,18 +82,20 @@ internal sealed class MetadataStore
     public static async ValueTask<MetadataStore> OpenAsync(ShareDisk disk, MountOptions options)
     {
         Invariant.Holds(options.IsReadOnly || !options.SkipsDamage);
-        Superblocks superblocks = await Superblocks.ReadAsync(disk, options.Random);
+        Superblocks superblocks = await Superblocks.ReadAsync(disk, options.Random, options.Rebuild);
         ShareSuperblock last = superblocks.Current;
         var loader = new PageLoader(disk, options.Cache, options.SkipsDamage ? options.Damaged : null);
         PageTree tree = await loader.OpenAsync(last.Root, last.RootLevel);
         LogPlace end = last.Log;
         try
         {
-            end = await new LogReplay(disk, last, tree, loader).RunAsync();
+            end = options.Rebuild is { LacksSuperblock: true }
+                ? end
+                : await new LogReplay(disk, last, tree, loader).RunAsync();
         }
         catch (ShareDamagedException e) when (options.SkipsDamage)
         {
-            options.Damaged($"{e.Message}; later changes are missing, and files changed by them may hold wrong data");
+            options.Damaged($"{e.Message}; {TreeRebuild.MissingChanges}");
         }
         catch
         {
@@ -101,6 +103,7 @@ internal sealed class MetadataStore
             throw;
         }
 
+        await (options.Rebuild?.CompleteAsync(last, tree, loader) ?? Task.CompletedTask);
         return new MetadataStore(disk, options, superblocks, loader, tree, end);
     }
 

@@ -22,8 +22,11 @@ internal sealed class Superblocks
     public bool LacksCopy { get; private init; }
 
     /// <summary>Reads the newer copy. A volume that was never written holds an empty file system.</summary>
+    /// <param name="disk">The volume.</param>
+    /// <param name="random">Draws the salt of a new share.</param>
+    /// <param name="rebuild">Is asked for a substitute if both copies are damaged; may be null.</param>
     /// <exception cref="ShareDamagedException">The volume holds something else, or both copies are damaged.</exception>
-    public static async ValueTask<Superblocks> ReadAsync(ShareDisk disk, Random random)
+    public static async ValueTask<Superblocks> ReadAsync(ShareDisk disk, Random random, TreeRebuild? rebuild)
     {
         if (disk.Size < FileLimits.SmallestShare)
         {
@@ -37,12 +40,16 @@ internal sealed class Superblocks
                 return await disk.TryReadAsync(place, block) ? ShareSuperblock.TryDecode(block) : null;
             })
         );
+
+        // A share that was ever changed has its log and its first pages at the beginning of its volume.
         ShareSuperblock newest = copies.OfType<ShareSuperblock>().MaxBy(copy => copy.Generation)
             ?? (
-                await disk.IsBlankAsync()
+                await disk.IsBlankAsync(0, Math.Min(disk.Size, 64 << 20))
                     ? new(ShareLayout.For(disk.Size, disk.ObjectBytes), (ulong)random.NextInt64())
-                    : throw new ShareDamagedException("both superblocks are damaged, or its volume holds no share")
-            );
+                : rebuild is null ? null
+                : await rebuild.FindSuperblockAsync()
+            )
+            ?? throw new ShareDamagedException("both superblocks are damaged, or its volume holds no share");
         return newest.Layout.FirstZone < disk.Size / newest.Layout.ZoneBytes
             ? new Superblocks(disk, newest, Array.TrueForAll(copies, copy => copy == newest))
             {

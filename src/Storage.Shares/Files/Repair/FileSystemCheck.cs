@@ -51,11 +51,12 @@ public static class FileSystemCheck
     }
 
     /// <summary>Mounts what can be read of a share.</summary>
-    /// <exception cref="ShareDamagedException">Both superblocks are damaged.</exception>
+    /// <exception cref="ShareDamagedException">Both superblocks are damaged, and none was rebuilt.</exception>
     internal static ValueTask<ShareFileSystem> MountDamagedAsync(
         ShareDisk disk,
         TimeProvider time,
-        ProblemList problems
+        ProblemList problems,
+        TreeRebuild? rebuild = null
     ) =>
         ShareFileSystem.MountAsync(
             disk,
@@ -64,6 +65,7 @@ public static class FileSystemCheck
                 IsReadOnly = true,
                 SkipsDamage = true,
                 Damaged = problems.Add,
+                Rebuild = rebuild,
             }
         );
 

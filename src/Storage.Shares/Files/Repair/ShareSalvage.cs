@@ -44,7 +44,7 @@ public sealed class ShareSalvage
     /// <param name="random">Draws the new share's salt.</param>
     /// <param name="progress">Is told the number of files that were copied so far; may be null.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <exception cref="ShareDamagedException">Both superblocks are damaged, so nothing can be found.</exception>
+    /// <exception cref="ShareDamagedException">No superblock, page or batch of the log can be found.</exception>
     /// <exception cref="ShareStoppedException">A volume is gone or may no longer be used, or the new one is full.
     /// </exception>
     public static async Task<ShareSalvageReport> RunAsync(
@@ -57,7 +57,8 @@ public sealed class ShareSalvage
     )
     {
         var losses = new ProblemList();
-        using ShareFileSystem source = await FileSystemCheck.MountDamagedAsync(from, time, losses);
+        var rebuild = new TreeRebuild(from, losses, cancellation);
+        using ShareFileSystem source = await FileSystemCheck.MountDamagedAsync(from, time, losses, rebuild);
         using ShareFileSystem target = await ShareFileSystem.MountAsync(to, new(time, random, new PageCache()));
         var salvage = new ShareSalvage(source, target, losses, progress, cancellation);
         try

@@ -90,6 +90,28 @@ internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>
         }
     }
 
+    /// <summary>Reads a page or its copy, without adding it to a tree; null if both are damaged.</summary>
+    public async Task<TreeNode?> TryReadAsync(PagePointer pointer, int level)
+    {
+        TreePage page = cache.Rent();
+        foreach (long block in (long[])[pointer.Block, pointer.Copy])
+        {
+            if (
+                IsInVolume(block)
+                && await disk.TryReadAsync(block * FileLimits.BlockBytes, page.Memory)
+                && Crc32C.Compute(page.Memory) == pointer.Checksum
+                && page.TryParse(level)
+            )
+            {
+                var node = new TreeNode(page, level) { Pointer = pointer };
+                node.Children.AddRange(new TreeNode?[level == 0 ? 0 : page.Count]);
+                return node;
+            }
+        }
+
+        return null;
+    }
+
     private static PagePointer PointerFor(TreeNode branch, byte[] key) =>
         PagePointer.Read(branch.Page.ValueAt(branch.IndexFor(key)));
 
@@ -139,27 +161,6 @@ internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>
         node.Pins++;
         cache.Trim();
         node.Pins--;
-    }
-
-    private async Task<TreeNode?> TryReadAsync(PagePointer pointer, int level)
-    {
-        TreePage page = cache.Rent();
-        foreach (long block in (long[])[pointer.Block, pointer.Copy])
-        {
-            if (
-                IsInVolume(block)
-                && await disk.TryReadAsync(block * FileLimits.BlockBytes, page.Memory)
-                && Crc32C.Compute(page.Memory) == pointer.Checksum
-                && page.TryParse(level)
-            )
-            {
-                var node = new TreeNode(page, level) { Pointer = pointer };
-                node.Children.AddRange(new TreeNode?[level == 0 ? 0 : page.Count]);
-                return node;
-            }
-        }
-
-        return null;
     }
 
     private async Task CompareCopiesAsync(PagePointer branch, int level)

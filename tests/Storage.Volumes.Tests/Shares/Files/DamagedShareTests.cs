@@ -111,6 +111,7 @@ public sealed class DamagedShareTests
         {
             CrashableVolume sound = await SampleShare.MakeAsync(bench);
             await (await bench.MountAsync(sound)).UnmountAsync();
+            Damage(sound, BlockOf(sound, "old log"), loses: true); // or the log would bring the leaf's entries back
             foreach (PagePointer leaf in SampleShare.LeavesOf(sound))
             {
                 CrashableVolume volume = sound.Crash();
