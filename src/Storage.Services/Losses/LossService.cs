@@ -109,7 +109,10 @@ public sealed class LossService(ServiceContext context)
                 : Task.CompletedTask
         );
         await RepairAsync(request.Pg, cancellation);
-        return await ListAsync(request, caller, cancellation);
+        LossList list = await ListAsync(request, caller, cancellation);
+        return await new ShareLosses(context).RepairAsync(list.Losses, caller.Warn, cancellation)
+            ? await ListAsync(request, caller, cancellation)
+            : list;
     }
 
     /// <summary>Has the PGs with lost logs mark what they lack, with the process's rights.</summary>

@@ -6,8 +6,8 @@ using Volume = Storage.Block.Volume;
 
 namespace Storage.Services;
 
-/// <summary>Names the files that have the lost bytes of shares. It reads a share while that is served, and takes no
-/// snapshot, because a listing must change nothing.</summary>
+/// <summary>Names the files that have the lost bytes of shares, and discards the lost bytes that no file has. It reads
+/// a share while that is served, and takes no snapshot, because a listing must change nothing.</summary>
 /// <param name="context">What it takes from the process.</param>
 internal sealed class ShareLosses(ServiceContext context)
 {
@@ -19,6 +19,83 @@ internal sealed class ShareLosses(ServiceContext context)
     {
         using var timeout = new CancellationTokenSource(s_patience, context.Time);
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellation);
+        foreach ((VolumeInfo share, Loss[] rows) in await FindSharesAsync(losses, limit.Token, cancellation))
+        {
+            string? gap =
+                share.DataOffset > 0 ? "it is encrypted" : await TryNameAsync(rows, limit.Token, cancellation);
+            foreach (Loss row in rows.Where(row => gap is not null || row.Files.Count == 0))
+            {
+                row.FilesNotice = gap is null
+                    ? "no file has these bytes" + (share.Snapshot is null ? ": run 'storage lost repair'" : "")
+                    : $"not all its files could be named ({gap}): run 'storage share check {row.Volume} --read-data'";
+            }
+        }
+    }
+
+    /// <summary>Discards the lost bytes that shares do not use. A share that has some is closed for that moment.
+    /// </summary>
+    /// <param name="losses">The rows of all kinds.</param>
+    /// <param name="warn">Hears why a share was left as it is.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>Whether anything may have changed.</returns>
+    public async Task<bool> RepairAsync(IEnumerable<Loss> losses, Action<string> warn, CancellationToken cancellation)
+    {
+        using var timeout = new CancellationTokenSource(s_patience, context.Time);
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellation);
+        bool hasChanged = false;
+        losses = losses.Where(loss => loss.State == "lost" && !loss.Volume.Contains('@', StringComparison.Ordinal));
+        foreach ((VolumeInfo share, Loss[] rows) in await FindSharesAsync(losses, limit.Token, cancellation))
+        {
+            string? obstacle = share.DataOffset > 0 ? "it is encrypted" : await TryRepairAsync(share, RangesOf(rows));
+            if (obstacle is not null)
+            {
+                warn(
+                    $"the unused bytes of share {share.Name} were not repaired ({obstacle}): 'storage share salvage "
+                        + $"{share.Name} NEW' makes a copy without lost bytes"
+                );
+            }
+        }
+
+        return hasChanged;
+
+        async Task<string?> TryRepairAsync(VolumeInfo share, (long, long)[] lost)
+        {
+            try
+            {
+                using var patience = new CancellationTokenSource(s_patience, context.Time);
+                using var own = CancellationTokenSource.CreateLinkedTokenSource(patience.Token, cancellation);
+                var served = new ShareDisk(await context.Store.OpenAsync(share.Name, null, own.Token));
+                if (await UnusedSpace.HasLossAsync(served, context.Time, lost).WaitAsync(own.Token))
+                {
+                    hasChanged = true;
+                    await new ShareInterruption(context.Store).RunAsync(
+                        share,
+                        volume => UnusedSpace.RepairAsync(new ShareDisk(volume), context.Time, lost),
+                        cancellation
+                    );
+                }
+
+                return null;
+            }
+            catch (Exception e) when (IsOfShare(e) && !cancellation.IsCancellationRequested)
+            {
+                return e is OperationCanceledException ? "it has not answered in time" : e.Message;
+            }
+        }
+    }
+
+    private static bool IsOfShare(Exception e) =>
+        e is ShareDamagedException or ShareStoppedException || ClusterFailure.Is(e);
+
+    private static (long, long)[] RangesOf(Loss[] rows) =>
+        Array.ConvertAll(rows, row => (row.Offset, row.Offset + row.Length));
+
+    private async Task<List<(VolumeInfo Share, Loss[] Rows)>> FindSharesAsync(
+        IEnumerable<Loss> losses,
+        CancellationToken limit,
+        CancellationToken cancellation
+    )
+    {
         var shares = new List<(VolumeInfo Share, Loss[] Rows)>();
         foreach (
             IGrouping<string, Loss> rows in losses
@@ -26,23 +103,13 @@ internal sealed class ShareLosses(ServiceContext context)
                 .GroupBy(loss => loss.Volume)
         )
         {
-            if (await FindAsync(rows.Key, limit.Token, cancellation) is { IsShare: true } share)
+            if (await FindAsync(rows.Key, limit, cancellation) is { IsShare: true } share)
             {
                 shares.Add((share, [.. rows.OrderBy(row => row.Offset)]));
             }
         }
 
-        foreach ((VolumeInfo share, Loss[] rows) in shares)
-        {
-            string? gap =
-                share.DataOffset > 0 ? "it is encrypted" : await TryNameAsync(rows, limit.Token, cancellation);
-            foreach (Loss row in rows.Where(row => gap is not null || row.Files.Count == 0))
-            {
-                row.FilesNotice = gap is null
-                    ? "no file has these bytes"
-                    : $"not all its files could be named ({gap}): run 'storage share check {row.Volume} --read-data'";
-            }
-        }
+        return shares;
     }
 
     private async Task<VolumeInfo?> FindAsync(string name, CancellationToken limit, CancellationToken cancellation)
@@ -64,9 +131,8 @@ internal sealed class ShareLosses(ServiceContext context)
         {
             Volume volume = await context.Store.OpenAsync(VolumeName.Parse(rows[0].Volume), null, limit);
             volume.IsBulk = true;
-            (long, long)[] ranges = Array.ConvertAll(rows, row => (row.Offset, row.Offset + row.Length));
             (List<FilePiece> pieces, bool isComplete) = await RangeOwners
-                .FindAsync(new ShareDisk(volume), context.Time, ranges, limit)
+                .FindAsync(new ShareDisk(volume), context.Time, RangesOf(rows), limit)
                 .WaitAsync(limit);
             foreach ((int range, ulong file, long offset, long length, string? path) in pieces)
             {
@@ -84,10 +150,7 @@ internal sealed class ShareLosses(ServiceContext context)
 
             return isComplete ? null : "its metadata is damaged or has just changed, or they are too many";
         }
-        catch (Exception e)
-            when ((e is ShareDamagedException or ShareStoppedException || ClusterFailure.Is(e))
-                && !cancellation.IsCancellationRequested
-            )
+        catch (Exception e) when (IsOfShare(e) && !cancellation.IsCancellationRequested)
         {
             return e is OperationCanceledException ? "the search has taken too long" : e.Message;
         }

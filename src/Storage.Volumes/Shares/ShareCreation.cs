@@ -118,7 +118,8 @@ public sealed class ShareCreation(VolumeStore store)
         }
     }
 
-    private async Task KeepLockAsync(Volume volume, Task work, CancellationToken cancellation)
+    /// <summary>Renews the lock of a command until some work on its volume has ended.</summary>
+    internal async Task KeepLockAsync(Volume volume, Task work, CancellationToken cancellation)
     {
         try
         {

@@ -61,7 +61,7 @@ public sealed class LostFileTests
             LossList list = await NameAsync((Team, unused), (Team, _place), (Team + "@s", _place), ("pool/disk", 0));
             Assert.Equal(
                 [
-                    $"share {Team}: at offset {unused}: no file has these bytes",
+                    $"share {Team}: at offset {unused}: no file has these bytes: run 'storage lost repair'",
                     $"share {Team}: {Report} lacks 4096 bytes at offset 8192",
                     $"share {Team}@s: {Report} lacks 4096 bytes at offset 8192",
                 ],
@@ -85,6 +85,48 @@ public sealed class LostFileTests
             Assert.Contains("superblocks", list.Losses[0].FilesNotice);
             Assert.Contains("(it is encrypted): run 'storage share check pool/secret", list.Losses[1].FilesNotice);
         });
+
+    [Fact]
+    public void ARepairDiscardsLostBytesThatNoFileHasAndLeavesSnapshotsAlone()
+    {
+        long dead = ShareLayout.Ring;
+        _world.Run(async () =>
+        {
+            await CreateAsync();
+            var disk = new ShareDisk(await _world.Store.OpenAsync(Name(Team)));
+            await (await ShareFileSystem.MountAsync(disk, new(_world.Store.Time, new(1), new()))).UnmountAsync();
+            await _world.Store.CreateSnapshotAsync(Name(Team + "@s"));
+        });
+        long[] places = [ShareLayout.FirstSuperblock, dead, _place];
+        Array.ForEach(places, Destroy);
+        _world.Run(async () => Assert.Equal([false, false, false], await ReadAsync(Team)));
+
+        // The first object has no sound block, so only an operator gives it up.
+        Cluster.PgId group = _world.Cluster.GroupOf(_share.DataObject(0));
+        Assert.True(
+            _world.Cluster.Daemon(_world.Cluster.Primary(group)).TryGiveUpUnfound(group, revert: true, out string text),
+            text
+        );
+        _world.Cluster.WaitClean();
+        _world.Run(async () =>
+        {
+            LossList list = await NameAsync([.. places.Select(place => (Team, place))]);
+            list.Losses.ToList().ForEach(loss => loss.State = "lost");
+            var losses = new ShareLosses(Services.Context);
+
+            Assert.True(await losses.RepairAsync(list.Losses, warning => Assert.Fail(warning), default));
+
+            Assert.Equal([true, true, false], await ReadAsync(Team));
+            Assert.Equal([false, false, false], await ReadAsync(Team + "@s"));
+            Assert.False(await losses.RepairAsync(list.Losses.Skip(2), warning => Assert.Fail(warning), default));
+        });
+
+        async Task<List<bool>> ReadAsync(string name)
+        {
+            var disk = new ShareDisk(await _world.Store.OpenAsync(Name(name)));
+            return [.. await Task.WhenAll(places.Select(place => disk.TryReadAsync(place, new byte[Block]).AsTask()))];
+        }
+    }
 
     private void Destroy(long place) =>
         _world.Cluster.DestroyBlock(_share.DataObject(place / _share.ObjectSize), (int)(place % _share.ObjectSize));

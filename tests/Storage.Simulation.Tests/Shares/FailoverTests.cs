@@ -206,6 +206,36 @@ public sealed class FailoverTests
         });
 
     [Fact]
+    public void AClientWritesOnWhileACommandDiscardsAllUnusedSpace() =>
+        _world.Run(async () =>
+        {
+            Nfs4Mount mount = _world.Mount("writer");
+            MountedFile file = await mount.OpenAsync(null, "open");
+            await mount.WriteAsync(file, 0, Pattern(100_000));
+            Task repair = new Volumes.ShareInterruption(_world.Store).RunAsync(
+                await _world.Store.GetAsync(Name),
+                volume => Files.UnusedSpace.RepairAsync(new(volume), _world.Time, [(0, volume.Size)]),
+                default
+            );
+            int written = 0;
+            for (; !repair.IsCompleted; written++)
+            {
+                await WriteAllAsync(mount, $"{written}", Pattern(10_000, written));
+                await _world.WaitAsync(TimeSpan.FromMilliseconds(50));
+            }
+
+            await repair;
+            Assert.Equal(Pattern(100_000), await ReadAllAsync(mount, file));
+            for (int i = 0; i < written; i++)
+            {
+                Assert.Equal(Pattern(10_000, i), await ReadAllAsync(mount, null, $"{i}"));
+            }
+
+            await _world.CheckAsync();
+            Assert.Empty(_world.Gateway.Warnings);
+        });
+
+    [Fact]
     public void AFileThatIsRemovedWhileOpenOutlivesAFailoverAndGoesWithItsClose() =>
         _world.Run(async () =>
         {

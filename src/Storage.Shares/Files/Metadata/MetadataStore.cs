@@ -30,7 +30,7 @@ internal sealed class MetadataStore
     )
     {
         (Disk, _options, Superblocks, _loader, Tree) = (disk, options, superblocks, loader, tree);
-        _cleanAt = options.Time.GetTimestamp();
+        (_cleanAt, LogEnd) = (options.Time.GetTimestamp(), end.Position);
         _log = new ShareLog(disk, superblocks.Current, end, Background);
         _checkpoints = new Checkpoints(disk, superblocks, tree, Space, options.Cache, _log, Background);
         Room = new MetadataRoom(disk, tree, Space, _checkpoints, Background, options) { Borrow = () => Borrow!() };
@@ -56,6 +56,9 @@ internal sealed class MetadataStore
     public ShareLayout Layout => Superblocks.Current.Layout;
 
     public Superblocks Superblocks { get; }
+
+    /// <summary>The position at which the log ended at the mount.</summary>
+    public long LogEnd { get; }
 
     public PageTree Tree { get; }
 

@@ -90,6 +90,9 @@ internal sealed class PageSpace
         return count;
     }
 
+    /// <summary>Whether a block belongs to a free page.</summary>
+    public bool IsFree(long block) => _free.GetViewBetween(block - TreePage.Blocks + 1, block).Count > 0;
+
     public void Free(List<long> pages) => _free.UnionWith(pages);
 
     private static IEnumerable<long> PagesOf(BlockRun run) =>

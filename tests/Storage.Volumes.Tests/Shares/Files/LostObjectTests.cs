@@ -113,6 +113,57 @@ public sealed class LostObjectTests
         });
 
     [Fact]
+    public void ALogThatHasWrappedIsReplayedWithoutSuperblocksInAShareThatHasGrown() => ShareBench.Run(1, async bench =>
+        {
+            CrashableVolume volume = bench.NewVolume(Order);
+            ShareFileSystem share = await bench.MountAsync(volume);
+            var files = new Dictionary<string, byte[]>();
+            for (int i = 0; SampleShare.SuperblockOf(volume)?.Log.Position is not > ShareLayout.ShortestRing; i++)
+            {
+                await share.MakeAsync(Top, $"{i}", files[$"{i}"] = bench.Bytes(4096));
+                if (volume.Blocks.ContainsKey((ShareLayout.Ring + ShareLayout.ShortestRing - 1) / BlockBytes))
+                {
+                    await ExpectSavedAsync();
+                    await (i % 4 == 0 ? share.Parts.Store.CheckpointAsync() : Task.CompletedTask);
+                }
+            }
+
+            await share.MakeAsync(Top, "last", files["last"] = bench.Bytes(4096));
+            await ExpectSavedAsync();
+
+            async Task ExpectSavedAsync()
+            {
+                CrashableVolume grown = volume.Crash();
+                grown.Lost.UnionWith([0, ShareLayout.SecondSuperblock / BlockBytes]);
+                grown.Size = 1 << 30;
+                Assert.Equal(files, (await SalvageAsync(bench, grown)).Files);
+            }
+        });
+
+    [Fact]
+    public void ALostBranchBelowTheRootCostsNoFile() => ShareBench.Run(1, async bench =>
+        {
+            CrashableVolume volume = bench.NewVolume(22, 64 << 20);
+            ShareFileSystem share = await bench.MountAsync(volume);
+            string[] names = [.. Enumerable.Range(0, 3000).Select(i => $"{i}".PadLeft(250, 'n'))];
+            await share.MakeManyAsync(Top, names);
+            await share.UnmountAsync();
+            ShareSuperblock superblock = SampleShare.SuperblockOf(volume);
+            var root = new TreePage();
+            volume.Peek(superblock.Root.Block * BlockBytes, TreePage.Bytes).CopyTo(root.Memory, 0);
+            Assert.True(root.TryParse(level: 2));
+            var branch = PagePointer.Read(root.ValueAt(root.Count - 1));
+            volume.Lost.UnionWith([branch.Block, branch.Copy]);
+            long ringEnd = ShareLayout.Ring + superblock.Layout.RingBytes;
+            volume.Poke(ShareLayout.Ring, new byte[ringEnd - ShareLayout.Ring]);
+
+            (ShareSalvageReport report, Dictionary<string, byte[]> saved) = await SalvageAsync(bench, volume);
+
+            Assert.Contains(report.Losses, loss => loss.Contains("may be older", StringComparison.Ordinal));
+            Assert.Equal(names.Order(), saved.Keys.Order());
+        });
+
+    [Fact]
     public void ChangesBehindALostBatchAreSaved() => ShareBench.Run(1, async bench =>
         {
             (CrashableVolume volume, Dictionary<string, byte[]> files) = await PopulateAsync(bench, Order);
@@ -122,6 +173,40 @@ public sealed class LostObjectTests
 
             Assert.EndsWith(TreeRebuild.MissingChanges, report.Losses[0]);
             Assert.Equal(files["late 2"], saved["late 2"]);
+        });
+
+    [Fact]
+    public void ARepairDiscardsAllThatIsUnusedAndNothingElse() => ShareBench.Run(1, async bench =>
+        {
+            (CrashableVolume volume, Dictionary<string, byte[]> files) = await PopulateAsync(bench, Order);
+            ShareSuperblock superblock = SampleShare.SuperblockOf(volume);
+            long[] old = BlocksOfRing(volume, 0, superblock.Log.Position);
+            volume.Size += 1 << 20;
+            volume.Lost.UnionWith([0, 1, .. old, FileLimits.SmallestShare / BlockBytes]);
+            volume.Lost.UnionWith(
+                Enumerable
+                    .Sequence(superblock.Layout.FirstZone * ObjectBlocks, volume.Blocks.Keys.Max() + 100, 1)
+                    .Where(block => !volume.Blocks.ContainsKey(block))
+            );
+
+            await UnusedSpace.RepairAsync(new(volume), bench.Time, [(0, volume.Size)]);
+
+            Assert.Empty(volume.Lost);
+            await bench.ExpectSoundAsync(volume);
+            (ShareSalvageReport report, Dictionary<string, byte[]> saved) = await SalvageAsync(bench, volume);
+            Assert.Empty(report.Losses);
+            Assert.Equal(files, saved);
+        });
+
+    [Fact]
+    public void ARepairChangesNothingIfTheLiveLogIsLost() => ShareBench.Run(1, async bench =>
+        {
+            (CrashableVolume volume, _) = await PopulateAsync(bench, Order);
+            volume.Lost.UnionWith([1, (ShareLayout.Ring + SampleShare.SuperblockOf(volume).Log.Position) / BlockBytes]);
+            await Assert.ThrowsAsync<ShareDamagedException>(() =>
+                UnusedSpace.RepairAsync(new(volume), bench.Time, [(0, volume.Size)])
+            );
+            Assert.Equal(2, volume.Lost.Count);
         });
 
     private static long[] BlocksOfRing(CrashableVolume volume, long from, long to) =>
