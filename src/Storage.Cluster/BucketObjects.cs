@@ -17,6 +17,10 @@ public static class BucketObjects
     /// <summary>The state of an object that may lack acknowledged writes.</summary>
     public const string OlderCopy = "older copy";
 
+    /// <summary>The state of a record's first place that was changed again after its PG had forgotten a change. That
+    /// later change was copied to the second place, so the record cannot be restored from there.</summary>
+    public const string Outdated = "outdated";
+
     // No record is written under a longer name, and the name of its second place fits ObjectId.LongestName.
     private const int LongestRecordName = 320;
 

@@ -75,7 +75,7 @@ public sealed class ForgottenWriteTests
         Assert.Equal(("new", "later", "later"), (_kit.Read("changed"), _kit.Read("both"), _kit.Read("other")));
         Restart([.. _old, .. _sound]);
         Assert.Equal(["both", "removed"], Named.Order());
-        Assert.Equal(2, Outdated);
+        Assert.Equal((2, false), (Outdated, (bool)Losses["lost_is_cut"]!));
         OsdDaemon primary = _cluster.Daemon(_cluster.Primary(_cluster.Group));
         Assert.False(primary.TryGiveUpUnfound(_cluster.Group, revert: false, out _));
         Assert.True(primary.TryGiveUpUnfound(_cluster.Group, revert: true, out _));
@@ -145,6 +145,30 @@ public sealed class ForgottenWriteTests
 
         Assert.Equal("new", _kit.Read("changed"));
         Assert.Equal((1, true), (Outdated, (bool)Losses["lost_is_cut"]!));
+    }
+
+    [Fact]
+    public void NoOutdatedIndexShardIsServedWithoutItsMarkAlthoughThePgCannotNameThemAll()
+    {
+        Begin("3", 0);
+        _cluster.EditPool(pool => pool with { Application = ProtectedPools.S3Application });
+        string[] shards = [.. Enumerable.Range(0, 260).Select(i => $"{BucketObjects.ShardPrefix}1.{i}")];
+        Array.ForEach(shards, name => _kit.Write(name, "forgotten"));
+        GoOnFromOldDisks();
+        Array.ForEach(shards, name => _kit.Write(name, "later"));
+
+        Return();
+
+        Restart([.. _old, .. _sound]);
+        Assert.Empty(Named);
+        ResultCode[] answers = Array.ConvertAll(shards, name =>
+            _kit.Run(
+                name,
+                new ObjectOperation().AddAttribute(OperationCode.CompareAttribute, BucketObjects.StateAttribute)
+            )
+        );
+        Assert.Equal(256, answers.Count(answer => answer == ResultCode.GuardFailed));
+        Assert.Equal(4, answers.Count(answer => answer == ResultCode.IoError));
     }
 
     [Fact]

@@ -84,6 +84,7 @@ internal sealed partial class PlacementGroup
     private readonly OperationFetches _operationFetches;
     private readonly OperationQueue _operations;
     private readonly TierGate _tierGate;
+    private readonly OutdatedGate _outdated;
     private readonly Admission _admission;
     private readonly GroupReport _report;
 
@@ -193,6 +194,8 @@ internal sealed partial class PlacementGroup
         _operationFetches = new OperationFetches(host, _state, _snapshots);
         _tierGate = new TierGate(host, _state, _snapshots, id => _operations!.RetryObject(id));
         LostLog = new LostLogGate(host, _state, _store, _snapshots, gate, _replication, _peering.Activation);
+        var marks = new MarkWriter(_state, _store, gate, _replication);
+        _outdated = new OutdatedGate(host, _state, _store, _snapshots, marks, _peering.Activation);
         _admission = new Admission(
             host,
             _state,
@@ -207,6 +210,7 @@ internal sealed partial class PlacementGroup
             _operationFetches,
             _salvage.Reads,
             LostLog,
+            _outdated,
             _tierGate
         )
         {
@@ -354,6 +358,12 @@ internal sealed partial class PlacementGroup
             return true;
         }
 
+        if (_state.Unfound.Count == 0 && _outdated.HasWork)
+        {
+            text = $"pg {_state.Id} is still marking outdated objects of S3: try again when it has recovered them";
+            return false;
+        }
+
         if (_state.Unfound.Count == 0 && _state.History.Outdated.CountIn(_state) > 0)
         {
             text = revert
@@ -394,6 +404,7 @@ internal sealed partial class PlacementGroup
             _replication.Tick();
             _shardRepairs.Tick();
             _unfound.Tick();
+            _outdated.Tick();
             _salvage.Salvager.Tick();
             _recovery.Reservation.Tick();
             _backfiller.Reservation.Tick();

@@ -16,6 +16,7 @@ namespace Storage.S3.Backend;
 ///               removed T     the second place has to go, and then this one
 ///               restoring T   it was missing or older, and gets the content of the second place ("refilling T")
 ///               lost          both places are lost (LossAudit)
+///               outdated      it lacks a change that its PG forgot, and the second place may lack that too
 /// second place  empty T       made for a copy
 ///               filling T     has some pages of the change T
 ///               copy T        is whole
@@ -300,8 +301,8 @@ internal sealed class KeptRecord(Pool pool, string name)
         bool accepts,
         CancellationToken cancellation
     ) =>
-        first.State is null || second.Stage == Whole ? NewState(Restoring)
-        : first.IsOlder && await WasRemovedAsync(first, cancellation) ? NewState(Removed)
+        first.State is null || (second.Stage == Whole && first.State != BucketObjects.Outdated) ? NewState(Restoring)
+        : first.State == BucketObjects.OlderCopy && await WasRemovedAsync(first, cancellation) ? NewState(Removed)
         : accepts ? NewState(first.IsOlder ? Changed : Removed)
         : throw IsLost();
 

@@ -40,7 +40,7 @@ internal sealed class RecordPlace
     /// <summary>The last word of the state.</summary>
     internal string Token => State?.Split(' ')[^1] ?? "";
 
-    internal bool IsOlder => State == BucketObjects.OlderCopy;
+    internal bool IsOlder => State is BucketObjects.OlderCopy or BucketObjects.Outdated;
 
     // The attributes that belong to the record itself.
     private IEnumerable<KeyValuePair<string, byte[]>> Own =>

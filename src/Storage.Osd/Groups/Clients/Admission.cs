@@ -22,6 +22,7 @@ internal sealed class Admission(
     OperationFetches fetches,
     SalvageReads salvage,
     LostLogGate lostLog,
+    OutdatedGate outdated,
     TierGate tiers
 )
 {
@@ -50,6 +51,7 @@ internal sealed class Admission(
         ?? (operation.MayRepeat ? IsNewOrKnown(operation) : null)
         ?? CopyIsTrusted(operation)
         ?? (state.History.LostLog.IsOpen ? lostLog.Judge(operation, report) : null)
+        ?? (state.History.Outdated.IsOpen ? outdated.Judge(operation) : null)
         ?? LiesInThisTier(operation, report);
 
     /// <summary>Whether a member that is not the primary may answer a read, once it has a share of the lease and the

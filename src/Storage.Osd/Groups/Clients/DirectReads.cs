@@ -100,6 +100,7 @@ internal sealed class DirectReads(IGroupEnvironment host, GroupState state)
         && (state.Map.Flags & ClusterFlags.Pause) == 0
         && !state.IsFenced(operation)
         && !state.Map.IsSick(state.Self)
+        && !state.History.Outdated.Includes(operation.Object)
         && IsPlainRead(operation)
         && (state.Layout is null || IsWithinOwnShard(state.Layout, operation));
 

@@ -28,13 +28,11 @@ internal sealed class LossMarks(IGroupEnvironment host, GroupState state)
         && ProtectedPools.IsOfS3(state.Map.FindPool(state.Pool.OwnerId) ?? state.Pool);
 
     /// <summary>Says so in such an object.</summary>
-    public void MarkOlder(Transaction transaction, ObjectId id) =>
-        transaction.SetAttribute(
-            state.Collection,
-            id,
-            MetadataReads.UserPrefix + BucketObjects.StateAttribute,
-            System.Text.Encoding.UTF8.GetBytes(BucketObjects.OlderCopy)
-        );
+    public void MarkOlder(Transaction transaction, ObjectId id) => SetState(transaction, id, BucketObjects.OlderCopy);
+
+    /// <summary>Says in such an object that it is one of the <see cref="OutdatedObjects"/>.</summary>
+    public void MarkOutdated(Transaction transaction, ObjectId id) =>
+        SetState(transaction, id, BucketObjects.IsRecord(id.Name) ? BucketObjects.Outdated : BucketObjects.OlderCopy);
 
     /// <summary>Whether an object is a record that says it is whole and up to date.</summary>
     public bool IsVouched(ObjectId id) =>
@@ -104,4 +102,12 @@ internal sealed class LossMarks(IGroupEnvironment host, GroupState state)
         lost = lost.With(LostRanges.Of(host.Store, state.Collection, id).Ranges);
         transaction.SetAttribute(state.Collection, id, LostRanges.Attribute, lost.Encode());
     }
+
+    private void SetState(Transaction transaction, ObjectId id, string value) =>
+        transaction.SetAttribute(
+            state.Collection,
+            id,
+            MetadataReads.UserPrefix + BucketObjects.StateAttribute,
+            System.Text.Encoding.UTF8.GetBytes(value)
+        );
 }

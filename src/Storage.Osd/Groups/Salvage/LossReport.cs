@@ -50,18 +50,15 @@ internal sealed class LossReport(IGroupEnvironment host, GroupState state, LossI
             json.WriteEndObject();
         }
 
-        isCut |= WriteOutdated(json);
+        WriteOutdated(json);
         json.WriteEndArray();
-        json.WriteBoolean("lost_is_cut", isCut);
+        json.WriteBoolean("lost_is_cut", isCut || state.History.Outdated.IsCut);
     }
 
-    // Returns whether the names leave open what is lost. The name of a record does not tell whom its loss concerns.
-    private bool WriteOutdated(Utf8JsonWriter json)
+    private void WriteOutdated(Utf8JsonWriter json)
     {
-        bool isCut = state.History.Outdated.IsCut;
         foreach (ObjectId head in state.History.Outdated.Heads.Where(head => state.Holds(head.Hash)))
         {
-            isCut |= !VolumeObjects.TryParseData(head.Name, out _);
             json.WriteStartObject();
             json.WriteString("object", head.Name);
 
@@ -76,8 +73,6 @@ internal sealed class LossReport(IGroupEnvironment host, GroupState state, LossI
             json.WriteEndArray();
             json.WriteEndObject();
         }
-
-        return isCut;
     }
 
     private IEnumerable<(ObjectId Id, LostRanges Lost, bool IsGivenUp)> List() =>

@@ -1,7 +1,6 @@
 using Storage.Cluster;
 using Storage.Invariants;
 using Storage.Messaging;
-using Storage.ObjectStore;
 
 namespace Storage.Osd;
 
@@ -30,6 +29,7 @@ internal sealed class LostLogGate(
     private static readonly Verdict s_error = new Verdict.Refuse(ResultCode.IoError);
 
     private readonly LossMarks _marks = new(host, state);
+    private readonly MarkWriter _changes = new(state, store, writable, writer);
 
     private LostLog Loss => state.History.LostLog;
 
@@ -43,12 +43,14 @@ internal sealed class LostLogGate(
         ObjectId id = operation.Object;
         if (IsOlderOfS3(id))
         {
-            return (operation.IsWrite || operation.IsMover) && TryChange(id, _marks.MarkOlder) ? null : s_error;
+            return (operation.IsWrite || operation.IsMover) && _changes.TryChange(id, _marks.MarkOlder)
+                ? null
+                : s_error;
         }
 
         if (_marks.IsVouched(id) && store.VersionOf(id).Epoch < Loss.Before)
         {
-            return TryChange(id, _marks.StopVouching) ? null : s_error;
+            return _changes.TryChange(id, _marks.StopVouching) ? null : s_error;
         }
 
         if (!_marks.AreKeptFor(id) || IsKnown(operation))
@@ -167,26 +169,6 @@ internal sealed class LostLogGate(
         && version != PgVersion.Zero
         && version.Epoch < Loss.Before
         && !snapshots.Peek(id).IsTombstone;
-
-    private bool TryChange(ObjectId id, Action<Transaction, ObjectId> change)
-    {
-        if (!state.CanWrite || !writable.IsOpen(id) || writable.IsGathered(id))
-        {
-            return false;
-        }
-
-        InFlightWrite write = writer.Rent();
-        write.Entry = new PgLogEntry(state.NextVersion, store.VersionOf(id), id, LogEntryKind.Modify, default, [], []);
-        change(write.Transaction, id);
-        store.SetVersion(write.Transaction, id, state.NextVersion);
-        if (writer.TryCommit(write, 0, 0, null))
-        {
-            return true;
-        }
-
-        writer.Recycle(write);
-        return false;
-    }
 
     private bool TryAdvance(LostLogStage stage)
     {
