@@ -146,6 +146,68 @@ public sealed class ProofServiceTests
             _services.Losses.RepairAsync(new LossRequest { Accept = name, Confirmed = isSure }, Caller.Self, default);
     }
 
+    [Fact]
+    public async Task OutdatedRecordsAreNamedByTheirVolumeAndPoolAndARepairGivesNamesBack()
+    {
+        VolumeInfo vm = await CreateAsync("pool/vm");
+        VolumeInfo forgotten = await CreateAsync("pool/new");
+        string second = SecondPlace.NameFor(VolumeObjects.Directory);
+        foreach (string place in (string[])[VolumeObjects.Directory, second])
+        {
+            ObjectOperation forget = new ObjectOperation().Add(OperationCode.RemoveOmap, key: "new"u8);
+            (await _client.ExecuteAsync(vm.PoolId, place, forget, default(OperationContext))).Dispose();
+        }
+
+        await Assert.ThrowsAsync<VolumeException>(async () => await _store.GetAsync(forgotten.Name));
+        string pg = _monitor.Lose(vm, () => AnswerOutdated(vm.HeaderObject, VolumeObjects.Directory, second)).Pgid;
+
+        LossList list = await _services.Losses.RepairAsync(new LossRequest(), Caller.Self, default);
+
+        Assert.Equal(forgotten.Id, (await _store.GetAsync(forgotten.Name)).Id);
+        Assert.Equal(
+            [
+                "the header of volume pool/vm",
+                "the list of volumes of pool pool",
+                "the second place of a record of pool pool (nothing to check)",
+            ],
+            list.Losses.Select(LossText.SubjectOf)
+        );
+        Assert.Equal(
+            [
+                "storage volume snapshot ls pool/vm",
+                "storage volume trash ls --pool pool",
+                $"storage pg mark-unfound-lost {pg} revert --yes-i-really-mean-it",
+            ],
+            LossText.AdviceOf(list).Select(line => line.Split(": ")[^1])
+        );
+        Assert.False((await ProveAsync(ProofSubject.Volume, "pool/vm")).Verified);
+        Assert.True((await ProveAsync(ProofSubject.Volume, "pool/new")).Verified);
+        Assert.False((await ProveAsync(ProofSubject.Pool, "pool")).Verified);
+    }
+
+    [Fact]
+    public void NoAdviceOnOutdatedObjectsGivesUnfoundOnesUp()
+    {
+        Loss[] losses = [new() { Pg = "1.0", State = "outdated" }, new() { Pg = "1.0", State = "unfound" }];
+        Assert.Empty(LossText.AdviceOf(new LossList { Losses = { losses } }));
+    }
+
+    private static string AnswerOutdated(params string[] names) =>
+        new JsonObject
+        {
+            ["lost"] = new JsonArray([
+                .. names.Select(name => new JsonObject
+                {
+                    ["object"] = name,
+                    ["given_up"] = false,
+                    ["outdated"] = true,
+                    ["after_snapshot"] = 0,
+                    ["ranges"] = new JsonArray(new JsonObject { ["offset"] = 0 }),
+                }),
+            ]),
+            ["lost_is_cut"] = false,
+        }.ToJsonString();
+
     private static void AssertUnknown(PgInfo pg, ProofReport report)
     {
         Assert.False(report.Verified);

@@ -127,6 +127,52 @@ public sealed class LostLogTests
     }
 
     [Fact]
+    public void AVolumeThatAnOutdatedDirectoryLacksGetsItsNameBackUnlessThatIsTaken()
+    {
+        _cluster = new OsdCluster(3, size: 3, minSize: 2, pgCount: 4);
+        _cluster.WaitClean();
+        _store = new VolumeStore(
+            _cluster.Client,
+            _cluster.Loop.TimeProvider,
+            new Random(5),
+            new ClusterAuthority(_cluster)
+        );
+        VolumeName twice = s_disk with { Name = "twice" };
+        OldDisks.Fork(
+            _cluster,
+            () =>
+            {
+                Create(s_disk);
+                Write(Enumerable.Range(0, Written));
+                _info = Create(twice);
+            },
+            () => Create(twice)
+        );
+        _cluster.RunFor(10);
+        Assert.Throws<VolumeException>(() => Read(s_disk));
+
+        PoolInfo pool = _cluster.Monitor.Map.FindPool(OsdCluster.Pool)!;
+        var inventory = new VolumeInventory(_store, pool, OldDisks.ListOutdated(_cluster).Contains);
+        Run(() => inventory.RepairRecordsAsync(default));
+
+        Assert.Equal(Expect(_ => false), Read(s_disk));
+        Run(async () =>
+        {
+            Assert.NotEqual(_info.Id, (await _store.GetAsync(twice)).Id);
+            Assert.Equal(_info.Id, (await _store.GetAsync(twice with { Name = $"recovered-{_info.Id}" })).Id);
+        });
+
+        VolumeInfo Create(VolumeName name)
+        {
+            VolumeInfo info = null!;
+            Run(async () =>
+                info = await _store.CreateAsync(name, Objects * ObjectBytes, VolumeInfo.SmallestObjectOrder)
+            );
+            return info;
+        }
+    }
+
+    [Fact]
     public void AVolumeWithoutItsHeaderIsRemovedWithItsData()
     {
         Begin(1);

@@ -39,6 +39,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     private Task _chores = Task.CompletedTask;
     private Task<MonitorDataClient>? _client;
     private Courier? _courier;
+    private string? _repairedOutdated;
     private long _closedBefore;
     private long _reconciledAt = Stopwatch.GetTimestamp();
     private volatile bool _wantsCensus;
@@ -127,6 +128,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the inventory of lost data", s_look, TakeInventoryAsync),
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync),
             RepeatAsync("the count of volumes", TimeSpan.FromSeconds(15), contents.CountVolumesAsync),
+            RepeatAsync("the repair of outdated records", s_look, RepairOutdatedAsync),
             RepeatAsync("the audit of buckets", TimeSpan.FromSeconds(2), contents.AuditBucketsAsync),
             RepeatAsync("the names of damaged data", s_look, contents.NameDamageAsync),
             RepeatAsync("the delivery of messages", TimeSpan.FromSeconds(1), _courier.TickAsync),
@@ -364,6 +366,24 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
                 services.Losses.TakeInventoryAsync(cancellation)
             );
         }
+    }
+
+    // Once for each finding. An operator who accepted the objects first would leave volumes without their names.
+    private async Task RepairOutdatedAsync(CancellationToken cancellation)
+    {
+        string? finding = daemon.IsLeader
+            ? LastPicture?.Status.Checks.FirstOrDefault(check => check.Is(HealthCodes.ObjectOutdated))?.Summary
+            : null;
+        if (finding is not null && finding != _repairedOutdated)
+        {
+            await (await OpenClientAsync(cancellation)).CallAsync(async services =>
+            {
+                await services.Losses.RepairAsync("", cancellation);
+                return true;
+            });
+        }
+
+        _repairedOutdated = finding;
     }
 
     // A minute late, so that gateways have written the hour's end. A cluster that lives for minutes gets no bucket.

@@ -130,6 +130,14 @@ public sealed class LossAudit(IObjectClient client, S3Options options, TimeProvi
             .Where(name => BucketObjects.IsMarkedIfOlder(name) && isAffected(name))
             .ToListAsync(cancellation);
         await Tasks.ForEachAsync(names, AtOnce, name => RecordPlace.TouchAsync(_index, name, cancellation).AsTask());
+        await DoubtWorkAsync(isAffected, cancellation);
+    }
+
+    /// <summary>Has gateways complete the lists of background work, if those may lack entries.</summary>
+    /// <param name="isAffected">Whether an object of that name may lack acknowledged writes.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task DoubtWorkAsync(Func<string, bool> isAffected, CancellationToken cancellation)
+    {
         if (isAffected(WorkLists.ObjectName))
         {
             await new WorkLists(_index).DoubtAsync(cancellation);

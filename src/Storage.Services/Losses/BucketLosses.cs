@@ -78,6 +78,10 @@ internal sealed class BucketLosses(ServiceContext context)
     public Task MarkOlderAsync(Func<string, bool> isAffected, CancellationToken cancellation) =>
         Task.Run(() => Audit.MarkOlderAsync(isAffected, cancellation), cancellation);
 
+    /// <summary>See <see cref="LossAudit.DoubtWorkAsync"/>.</summary>
+    public Task DoubtWorkAsync(Func<string, bool> isAffected, CancellationToken cancellation) =>
+        Task.Run(() => Audit.DoubtWorkAsync(isAffected, cancellation), cancellation);
+
     private static bool MakesWait(PgInfo pg) =>
         pg.Unfound > 0 || !pg.State.StartsWith("active", StringComparison.Ordinal);
 

@@ -75,7 +75,8 @@ public sealed class LossService(ServiceContext context)
             }
 
             losses.AddRange(
-                await volumes.NameAsync(one, incomplete, cancellation) is [_, ..] rows ? rows
+                OutdatedRecords.Describe(one, volumeOf(one)) is { } record ? [record]
+                : await volumes.NameAsync(one, incomplete, cancellation) is [_, ..] rows ? rows
                 : volumeOf(one) is { } volume ? one.InVolume(volume)
                 : owners[one.Name].Select(one.InBucket).DefaultIfEmpty(one.AsObject())
             );
@@ -131,9 +132,15 @@ public sealed class LossService(ServiceContext context)
         return closed.Length;
     }
 
-    private async Task RepairAsync(string pg, CancellationToken cancellation)
+    /// <summary>Ends the losses that are not users' data, with the process's rights.</summary>
+    /// <param name="pg">A PG; empty for all.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task RepairAsync(string pg, CancellationToken cancellation)
     {
         List<StoredLoss> stored = await AskGroupsAsync(pg, [], cancellation);
+
+        // First, because the object map of a volume is only found once the volume has its name.
+        await new OutdatedRecords(context).RepairAsync(stored, cancellation);
 
         // In a pool with tiers, an object that is lost as a whole gives way to a copy in another tier until it is
         // written. A write from here must not take that chance away.
@@ -279,7 +286,7 @@ public sealed class LossService(ServiceContext context)
         var volumes = new Dictionary<(long Pool, string Id), VolumeInfo>();
         foreach (
             IGrouping<long, StoredLoss> inPool in stored
-                .Where(one => VolumeObjects.TryParse(one.Name, out _))
+                .Where(one => IsOfVolume(one, out _))
                 .GroupBy(one => one.Pool.Id)
         )
         {
@@ -301,9 +308,10 @@ public sealed class LossService(ServiceContext context)
         }
 
         return one =>
-            VolumeObjects.TryParse(one.Name, out ulong id)
-                ? volumes.GetValueOrDefault((one.Pool.Id, VolumeObjects.IdOf(id)))
-                : null;
+            IsOfVolume(one, out ulong id) ? volumes.GetValueOrDefault((one.Pool.Id, VolumeObjects.IdOf(id))) : null;
+
+        static bool IsOfVolume(StoredLoss one, out ulong id) =>
+            VolumeObjects.TryParse(one.Name, out id) || OutdatedRecords.IsHeader(one, out id);
     }
 
     private async Task<ILookup<string, ChunkOwner>> FindKeysAsync(

@@ -7,80 +7,22 @@ using Storage.Messaging;
 
 namespace Storage.Volumes;
 
-/// <summary>Finds out what the volumes of a pool had in PGs with a <see cref="LostLog"/>.</summary>
+/// <summary>Finds out what the volumes of a pool had in PGs with a <see cref="LostLog"/>, or in records that
+/// lack acknowledged writes.</summary>
 /// <param name="store">The volumes.</param>
 /// <param name="pool">The pool that users see.</param>
-/// <param name="isAffected">Whether an object's name leads to such a PG.</param>
+/// <param name="isAffected">Whether an object's name leads to such a PG, or is that of such a record.</param>
 public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<string, bool> isAffected)
 {
     private const int IndexesPerRead = 1 << 16;
 
     /// <summary>Has the PGs mark the volumes' objects that they lack, and gives volumes their lost names back. It may
     /// be repeated, and the volumes may be in use.</summary>
-    public async Task RunAsync(CancellationToken cancellation)
-    {
-        // Records come back from their second places first, because everything below relies on them.
-        foreach (string table in SecondPlaceClient.TablesIn(store.Client.Map!))
-        {
-            await RepairIfAffectedAsync(table, cancellation);
-        }
+    public Task RunAsync(CancellationToken cancellation) => RunAsync(marksData: true, cancellation);
 
-        // Headers come before names and go before them. So a volume has lost its name only if it has a header both
-        // before and after the directory is read.
-        var ids = new SortedSet<string>(StringComparer.Ordinal);
-        await foreach (
-            StoredStretch stretch in store.Client.EnumerateStoredAsync(
-                pool.Id,
-                VolumeObjects.HeaderPrefix,
-                cancellation: cancellation
-            )
-        )
-        {
-            ids.UnionWith(
-                stretch
-                    .Objects.Select(one => SecondPlace.FirstOf(one.Id.Name))
-                    .Where(name => VolumeObjects.TryParseHeader(name, out _))
-                    .Select(name => name[VolumeObjects.HeaderPrefix.Length..])
-            );
-        }
-
-        var unfinished = await store.Client.ReadOmapAsync(
-            pool.Id,
-            VolumeObjects.Directory,
-            $"list the unfinished volumes of pool {pool.Name}",
-            cancellation,
-            VolumeCreation.Keys
-        );
-        Dictionary<string, (VolumeName Name, bool IsFormer)> names = await new VolumeNames(store).ReadAsync(
-            pool.Id,
-            pool.Name,
-            cancellation
-        );
-        ids.UnionWith(names.Keys);
-        var nameless = new List<string>();
-        var hidden = new HashSet<string>(StringComparer.Ordinal); // copies of parents, which never had a name
-        foreach (string id in ids)
-        {
-            await RepairIfAffectedAsync(VolumeInfo.HeaderObjectOf(id), cancellation);
-            VolumeInfo? volume = await MarkVolumeAsync(id, names.ContainsKey(id), cancellation);
-            if (volume?.Parent is { IsOwnCopy: true } copy)
-            {
-                hidden.Add(copy.VolumeId);
-            }
-
-            if (
-                volume is { IsRemoving: false, MovedTo: null, IsImporting: false }
-                && !names.ContainsKey(id)
-                && !unfinished.Any(intent => intent.Key.EndsWith(id, StringComparison.Ordinal))
-            )
-            {
-                nameless.Add(id);
-            }
-        }
-
-        nameless.RemoveAll(hidden.Contains);
-        await RestoreNamesAsync(isAffected(VolumeObjects.Directory) ? nameless : [], cancellation);
-    }
+    /// <summary>Does only the part for records: it makes their two places equal, and gives volumes their lost names
+    /// back.</summary>
+    public Task RepairRecordsAsync(CancellationToken cancellation) => RunAsync(marksData: false, cancellation);
 
     /// <summary>The data objects in those PGs that a volume or its snapshots may have had, some at a time.</summary>
     public async IAsyncEnumerable<string[]> ListDataAsync(
@@ -144,12 +86,82 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
             return result;
         });
 
+    private async Task RunAsync(bool marksData, CancellationToken cancellation)
+    {
+        // Records come back from their second places first, because everything below relies on them.
+        foreach (string table in SecondPlaceClient.TablesIn(store.Client.Map!))
+        {
+            await RepairIfAffectedAsync(table, cancellation);
+        }
+
+        // Headers come before names and go before them. So a volume has lost its name only if it has a header both
+        // before and after the directory is read.
+        var ids = new SortedSet<string>(StringComparer.Ordinal);
+        await foreach (
+            StoredStretch stretch in store.Client.EnumerateStoredAsync(
+                pool.Id,
+                VolumeObjects.HeaderPrefix,
+                cancellation: cancellation
+            )
+        )
+        {
+            ids.UnionWith(
+                stretch
+                    .Objects.Select(one => SecondPlace.FirstOf(one.Id.Name))
+                    .Where(name => VolumeObjects.TryParseHeader(name, out _))
+                    .Select(name => name[VolumeObjects.HeaderPrefix.Length..])
+            );
+        }
+
+        var unfinished = await store.Client.ReadOmapAsync(
+            pool.Id,
+            VolumeObjects.Directory,
+            $"list the unfinished volumes of pool {pool.Name}",
+            cancellation,
+            VolumeCreation.Keys
+        );
+        Dictionary<string, (VolumeName Name, bool IsFormer)> names = await new VolumeNames(store).ReadAsync(
+            pool.Id,
+            pool.Name,
+            cancellation
+        );
+        ids.UnionWith(names.Keys);
+        var nameless = new List<string>();
+        var hidden = new HashSet<string>(StringComparer.Ordinal); // copies of parents, which never had a name
+        foreach (string id in ids)
+        {
+            await RepairIfAffectedAsync(VolumeInfo.HeaderObjectOf(id), cancellation);
+            VolumeInfo? volume = await ReadVolumeAsync(id, names.ContainsKey(id), marksData, cancellation);
+            if (volume?.Parent is { IsOwnCopy: true } copy)
+            {
+                hidden.Add(copy.VolumeId);
+            }
+
+            if (
+                volume is { IsRemoving: false, MovedTo: null, IsImporting: false }
+                && !names.ContainsKey(id)
+                && !unfinished.Any(intent => intent.Key.EndsWith(id, StringComparison.Ordinal))
+            )
+            {
+                nameless.Add(id);
+            }
+        }
+
+        nameless.RemoveAll(hidden.Contains);
+        await RestoreNamesAsync(isAffected(VolumeObjects.Directory) ? nameless : [], cancellation);
+    }
+
     private ValueTask RepairIfAffectedAsync(string record, CancellationToken cancellation) =>
         isAffected(record) || isAffected(SecondPlace.NameFor(record))
             ? store.Places.RepairAsync(pool.Id, record, cancellation)
             : default;
 
-    private async Task<VolumeInfo?> MarkVolumeAsync(string id, bool hasName, CancellationToken cancellation)
+    private async Task<VolumeInfo?> ReadVolumeAsync(
+        string id,
+        bool hasName,
+        bool marksData,
+        CancellationToken cancellation
+    )
     {
         VolumeInfo? volume;
         try
@@ -159,6 +171,11 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
         catch (Wire.MalformedDataException)
         {
             return null; // nobody can open it, and lists of volumes say why
+        }
+
+        if (!marksData)
+        {
+            return volume;
         }
 
         if (volume is null && hasName && isAffected(VolumeInfo.HeaderObjectOf(id)))
