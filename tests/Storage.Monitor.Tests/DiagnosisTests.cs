@@ -297,6 +297,9 @@ public sealed class DiagnosisTests
         _edit = group => group.Group == new PgId(1, 0) ? group with { OutdatedObjects = 2 } : group;
 
         Assert.EndsWith("; some data in pool vms is out of date", Look().Headline, StringComparison.Ordinal);
+        _contents = _contents with { Damage = new NamedDamage(2, ["vms/a"], []) };
+        Assert.Equal(DataState.Damaged, AskData(names: true).OfVolume("vms/a", 1, null));
+        Assert.Equal(DataState.Healthy, AskData(names: true).OfVolume("vms/b", 1, null));
     }
 
     [Fact]

@@ -43,10 +43,8 @@ internal sealed class ContentSurvey(ClusterObserver view, MonitorDaemon daemon)
     // The search reads whole indexes of buckets, so it is repeated only when the damage has changed, or seldom.
     public async Task NameDamageAsync(CancellationToken cancellation)
     {
-        long objects = view.LastPicture is ClusterPicture { Status.Recovery: var recovery }
-            ? (long)(recovery.LostObjects + recovery.UnfoundObjects)
-            : 0;
-        if (!daemon.IsLeader || objects == 0)
+        long objects = daemon.IsLeader ? await CountDamagedAsync(cancellation) : 0;
+        if (objects == 0)
         {
             Change(contents => contents with { Damage = null });
             return;
@@ -114,6 +112,23 @@ internal sealed class ContentSurvey(ClusterObserver view, MonitorDaemon daemon)
 
     private static Task RestAsync(Stopwatch work, CancellationToken cancellation) =>
         Task.Delay(new TimeSpan(Math.Min(work.Elapsed.Ticks * RestPerWork, s_longestRest.Ticks)), cancellation);
+
+    private async Task<long> CountDamagedAsync(CancellationToken cancellation)
+    {
+        if (view.LastPicture?.Status is not { } status)
+        {
+            return 0;
+        }
+
+        if (!status.Checks.Any(check => check.Is(HealthCodes.ObjectOutdated)))
+        {
+            return (long)(status.Recovery.LostObjects + status.Recovery.UnfoundObjects);
+        }
+
+        // The status does not count outdated objects. The list of PGs counts them as lost.
+        var all = await view.Admin.PgListAsync(new Rpc.Admin.PgListRequest(), cancellationToken: cancellation);
+        return all.Pgs.Sum(pg => (long)(pg.Lost + pg.Unfound));
+    }
 
     private void Change(Func<PoolContents, PoolContents> change)
     {

@@ -103,7 +103,8 @@ internal sealed class HealthQueries(MapState state, MapLeader leader, Func<Quoru
         };
         NamedDamage? damage = quorum().Contents.Damage;
         bool isCurrent =
-            damage?.Objects == views.Sum(view => view.Report?.LostObjects + view.Report?.UnfoundObjects ?? 0);
+            damage?.Objects
+            == views.Sum(view => view.Report is { } pg ? pg.LostObjects + pg.UnfoundObjects + pg.OutdatedObjects : 0);
         damage = isCurrent ? damage : null;
         if (ofIndexes.Count > 0 && (damage is not null || states.Damaged.Count == 0))
         {

@@ -14,8 +14,8 @@ public sealed record PoolContents(IReadOnlyDictionary<long, int> Volumes, NamedD
 }
 
 /// <summary>The volumes and buckets that have bytes which cannot be read.</summary>
-/// <param name="Objects">How many objects were lost or unfound at the search. It is outdated if PGs report another
-/// number.</param>
+/// <param name="Objects">How many objects were lost, unfound or outdated at the search. The names no longer hold if PGs
+/// report another number.</param>
 /// <param name="Volumes">Whole names, without snapshots.</param>
 /// <param name="Buckets">Names.</param>
 public sealed record NamedDamage(long Objects, IReadOnlyList<string> Volumes, IReadOnlyList<string> Buckets);
