@@ -165,26 +165,28 @@ public sealed class VolumeCreation(VolumeStore store)
         string prefix = $"{Keys}{name.Name}@";
         try
         {
-            foreach (
-                (string key, byte[] state) in await store.Client.ReadOmapAsync(
-                    pool,
-                    VolumeObjects.Directory,
-                    $"list the unfinished volumes named {name}",
-                    cancellation,
-                    prefix
-                )
-            )
+            // A command that was interrupted again and again has left many, and the caller waits for all of them.
+            var intents = await store.Client.ReadOmapAsync(
+                pool,
+                VolumeObjects.Directory,
+                $"list the unfinished volumes named {name}",
+                cancellation,
+                prefix
+            );
+            await VolumeListing.EachAsync(intents, async intent =>
             {
-                string id = key[prefix.Length..];
+                string id = intent.Key[prefix.Length..];
                 if (
                     only is null
                     || await store.Headers.ReadHeaderAsync(pool, name, id, cancellation) is not { } header
                     || header.Mirror == only
                 )
                 {
-                    await RemoveAbandonedAsync(pool, name, id, state, cancellation);
+                    await RemoveAbandonedAsync(pool, name, id, intent.Value, cancellation);
                 }
-            }
+
+                return id;
+            });
         }
         catch (Exception exception) when (VolumeRound.IsOfOne(exception))
         {
