@@ -39,8 +39,8 @@ internal static class LossCommands
             Of(
                 new Verb(
                     "repair",
-                    "Fills lost object maps anew, and forgets lost bytes outside of volumes. Changes no user's data, "
-                        + "unless it accepts the loss of a bucket's index.",
+                    "Fills lost object maps anew, and forgets lost bytes that no volume or file has; a share pauses "
+                        + "for that. Changes no user's data, unless it accepts the loss of a bucket's index.",
                     "storage lost repair",
                     "storage lost repair --accept photos --yes-i-really-mean-it"
                 )

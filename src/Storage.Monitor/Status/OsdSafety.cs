@@ -89,7 +89,8 @@ public static class OsdSafety
         osds.Where(osd => statistics.Of(osd)?.Faults.Damage.Length > 0).ToArray() is [_, ..] damaged
             ? verdict with
             {
-                Summary = $"{verdict.Summary}; but {Names(damaged)} may not start again, because of damaged files "
+                Summary =
+                    $"{verdict.Summary}; but {Names(damaged)} may not start again, because of damaged files "
                     + "(see 'storage health')",
             }
             : verdict;
