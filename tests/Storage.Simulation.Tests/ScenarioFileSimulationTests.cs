@@ -40,7 +40,7 @@ public sealed class ScenarioFileSimulationTests
     [Fact]
     public void ABlockThatASurveyHasMendedIsSharedAgain()
     {
-        SimulationResult result = Run("rotting-disks", 9121814, "2+1");
+        SimulationResult result = Run("rotting-disks", 9121957, "2+1");
 
         Assert.Equal((2, 1), (result.Coverage["osd.blocks_mended"], result.Coverage["osd.blocks_reshared"]));
     }
