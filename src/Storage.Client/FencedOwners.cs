@@ -14,7 +14,7 @@ internal sealed class FencedOwners
     private Dictionary<ulong, bool> _older = [];
     private ulong _lastAllowed;
 
-    /// <summary>Notes that an operation rests on an owner, and says whether it may be sent. 0 stands for none.</summary>
+    /// <summary>Notes that an operation rests on an owner, and says whether it may be sent. 0 is no owner.</summary>
     public bool TryUse(ulong owner) => owner == 0 || owner == _lastAllowed || LookUp(owner);
 
     /// <summary>Follows the step from one map to a later one.</summary>

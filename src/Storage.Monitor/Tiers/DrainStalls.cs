@@ -65,7 +65,8 @@ internal static class DrainStalls
             DrainObstacle.WrongHash =>
                 "is stored under a hash that is not that of its name: remove it with the program " + "that wrote it",
             DrainObstacle.Disputed => "exists in two tiers since an object was given up as lost: run 'storage pg "
-                + $"mark-unfound-lost {group} delete --yes-i-really-mean-it' to drop the copies that clients do not find",
+                + $"mark-unfound-lost {group} delete --yes-i-really-mean-it' to drop the copies that clients do not "
+                + "find",
             _ => $"cannot be copied: run 'storage pg repair {group}', and remove the object's snapshots if it once was "
                 + "too large for an erasure code",
         };
