@@ -82,7 +82,10 @@ public sealed class EndedFenceTests
         _cluster.Monitor.ChangeNow(increment => increment.Blocklisted[fenced] = long.MaxValue);
         Assert.Equal(ResultCode.Ok, _cluster.Write("x", "new"u8.ToArray()));
         _cluster.Monitor.ChangeNow(increment => increment.Unblocklisted.Add(fenced));
-        _cluster.RunFor(0.5);
+        _cluster.RunUntil(
+            () => Enumerable.Range(0, 3).All(osd => _cluster.Daemon(osd).Map!.EndedFences.Count == 1),
+            "all OSDs know that the fence has ended"
+        );
     }
 
     private Task<ResultCode> Write(string content, ulong owner) =>

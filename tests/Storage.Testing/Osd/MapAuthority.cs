@@ -265,6 +265,7 @@ public sealed class MapAuthority : IConnectionHandler
                 + increment.RemovedPools.Count
                 + increment.PgTemp.Count
                 + increment.Blocklisted.Count
+                + increment.Unblocklisted.Count
                 + increment.Configuration.Count
                 + increment.UpmapItems.Count
                 + increment.Security.Length
