@@ -54,6 +54,28 @@ public sealed class SickDiskSimulationTests
         Assert.Equal(1, result.Coverage["mon.set_aside"]);
     }
 
+    // A member returns and lacks objects, which a primary that cannot read has to send to it.
+    [Fact]
+    public void RecoveryDoesNotRepairItsSourceWithoutEnd()
+    {
+        Scenario scenario = Scenario.Load("unreadable") with
+        {
+            Plan = new FaultPlan([
+                new Fault(TimeSpan.FromSeconds(1), FaultKind.CrashOsd, [2, 0, 0, 0], TimeSpan.FromSeconds(6)),
+                new Fault(TimeSpan.FromSeconds(6.9), FaultKind.FailingReads, [1, 0, 0, 0], TimeSpan.FromSeconds(5)),
+            ]),
+            Duration = TimeSpan.FromSeconds(15),
+            ThinkTime = TimeSpan.FromMilliseconds(50),
+            MaxOsds = 3,
+            UpgradeShare = 0,
+        };
+
+        SimulationResult result = new SimulationRun(1, scenario).Execute();
+
+        Assert.Null(result.Failure);
+        Assert.Contains("osd.repairs_paused", result.Coverage.Keys);
+    }
+
     [Fact]
     public void AnOverloadedClusterSetsNobodyAside() =>
         Assert.DoesNotContain("mon.set_aside", Run(FaultKind.OverloadedDisks, 500).Coverage.Keys);

@@ -124,14 +124,15 @@ internal sealed partial class PlacementGroup
             _receipts
         );
 
+        var repairs = new RepairLimit(host);
+
         // A repair looks for the damaged blocks of the disk, which a cache would hide.
-        _recoveries = new RecoveryOperations(host, _state, _store, _faults, _findings, this, diskReads);
+        _recoveries = new RecoveryOperations(host, _state, _store, _faults, _findings, this, diskReads, repairs);
         _sender = _recoveries.Sender;
         _receiver = _recoveries.Receiver;
         _recovery = new Recovery(host, _state, _recoveries, this);
         _backfiller = new Backfiller(host, _state, _store, _recoveries, this);
         _targetSlots = new TargetSlots(host, host, host, _state);
-        var repairs = new RepairLimit(host);
         _shardRepairs = new ShardRepairs(_state, _store, _faults, _recoveries, _scrubber, repairs, this);
         var gate = new WriteGate(_state, _scrubber, _recoveries, _store.Erasure?.Reader);
         _trimming = new SnapshotTrimming(host, _state, _store, _snapshots, gate, _recovery, _replication);
@@ -408,6 +409,7 @@ internal sealed partial class PlacementGroup
             _salvage.Salvager.Tick();
             _recovery.Reservation.Tick();
             _backfiller.Reservation.Tick();
+            _recoveries.Tick();
             TickRecovery();
             _trimming.Tick();
             _scrubber.Tick();

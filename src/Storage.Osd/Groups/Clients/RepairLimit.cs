@@ -2,9 +2,9 @@ using Storage.Cluster;
 
 namespace Storage.Osd;
 
-/// <summary>Limits the repairs that clients' reads set off in a PG. If the same copy is found damaged again and again,
-/// repairs do not hold on its disk. Reads then go past that disk's damage for a while, and leave it to scrubs.
-/// </summary>
+/// <summary>Limits the repairs that reads set off in a PG. If the same copy is found damaged again and again, repairs
+/// do not hold on its disk. Clients' reads then go past that disk's damage for a while, and leave it to scrubs.
+/// Recovery, which has to read the primary's copy, tries only once in a tick.</summary>
 /// <param name="host">For time.</param>
 internal sealed class RepairLimit(IGroupEnvironment host)
 {

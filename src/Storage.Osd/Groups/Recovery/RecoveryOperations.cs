@@ -19,6 +19,11 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
     private readonly IRecoveryEvents _events;
     private readonly StoredVersions _versions;
     private readonly Dictionary<ObjectId, RecoveryOperation> _operations = [];
+    private readonly RepairLimit _repairs;
+
+    // Objects that this disk fails to read again after each repair, and the sendings of them that wait for a tick.
+    private readonly HashSet<ObjectId> _unreadable = [];
+    private readonly List<(RecoveryOperation Recovery, OsdId Target)> _resting = [];
     private bool _isChoosing;
 
     public RecoveryOperations(
@@ -28,7 +33,8 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         ObjectFaults faults,
         ScrubFindings findings,
         IRecoveryEvents events,
-        StoreReads reads
+        StoreReads reads,
+        RepairLimit repairs
     )
     {
         _host = host;
@@ -37,6 +43,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         _faults = faults;
         _findings = findings;
         _events = events;
+        _repairs = repairs;
         var changes = new ObjectChanges(state);
         _versions = new StoredVersions(host, state, faults);
         Refused = new RefusedCopies(host, state);
@@ -289,6 +296,13 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
 
     private void StartSending(OsdId target, RecoveryOperation recovery)
     {
+        if (_unreadable.Contains(recovery.Object))
+        {
+            _resting.Remove((recovery, target));
+            _resting.Add((recovery, target));
+            return;
+        }
+
         if (_faults.MarkIfBlamed(recovery.Object))
         {
             _findings.ShareSoon();
@@ -464,6 +478,11 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
     // While we sent an object our copy turned out to be damaged.
     void ISendingOrders.OnSourceDamaged(ObjectId id)
     {
+        if (!_repairs.TryBegin(_state.Self, id))
+        {
+            _unreadable.Add(id);
+        }
+
         StopSending(id);
         _faults.MarkDamaged(id);
         _events.OnWanted(id);
@@ -554,6 +573,24 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             recovery.Lane = null;
             lane.Current = null;
             _host.Finish(lane);
+        }
+    }
+
+    /// <summary>Tries again to send the objects whose repairs have not held.</summary>
+    public void Tick()
+    {
+        _unreadable.Clear();
+        (RecoveryOperation, OsdId)[] rested = [.. _resting];
+        _resting.Clear();
+        foreach ((RecoveryOperation recovery, OsdId target) in rested)
+        {
+            if (
+                ReferenceEquals(_operations.GetValueOrDefault(recovery.Object), recovery)
+                && recovery.Targets.Contains(target)
+            )
+            {
+                StartSending(target, recovery);
+            }
         }
     }
 
