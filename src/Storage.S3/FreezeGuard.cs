@@ -33,6 +33,9 @@ internal sealed class FreezeGuard : IDisposable
         _timer = time.CreateTimer(_ => Tick(), null, s_tick, s_tick);
     }
 
+    /// <summary>The answer to a write that may have waited through a freeze.</summary>
+    internal static S3Exception Refusal() => new(S3Error.ServiceUnavailable, "The gateway was frozen. Try again.");
+
     /// <summary>Passes a request on, unless it is a write that may have waited through a freeze.</summary>
     internal Task HandleAsync(HttpContext context, RequestDelegate next) =>
         HttpMethods.IsGet(context.Request.Method) || HttpMethods.IsHead(context.Request.Method)
@@ -58,8 +61,7 @@ internal sealed class FreezeGuard : IDisposable
                 context.Response.Headers.Connection = "close"; // its body is not read
             }
 
-            var refusal = new S3Exception(S3Error.ServiceUnavailable, "The gateway was frozen. Try again.");
-            await S3Xml.WriteErrorAsync(context, refusal, RandomText.Hex(16));
+            await S3Xml.WriteErrorAsync(context, Refusal(), RandomText.Hex(16));
             return;
         }
 

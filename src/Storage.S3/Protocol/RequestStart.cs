@@ -26,7 +26,7 @@ internal readonly record struct RequestStart(long Timestamp, DateTimeOffset At)
 
         if (pool.Time.GetUtcNow() - At - pool.Time.GetElapsedTime(Timestamp) >= s_slack)
         {
-            throw new S3Exception(S3Error.ServiceUnavailable, "The gateway was frozen. Try again.");
+            throw FreezeGuard.Refusal();
         }
     }
 
