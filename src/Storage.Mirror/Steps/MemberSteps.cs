@@ -23,15 +23,9 @@ internal static class MemberSteps
         return found;
     }
 
-    /// <summary>Works on several members at a time: a change of a header is several synced writes, one after the other.
-    /// </summary>
-    public static async Task WithEachMemberAsync(this MirrorTurn turn, Func<VolumeInfo, Task> work)
-    {
-        foreach (VolumeInfo[] some in (await turn.ReadMembersAsync()).Chunk(MembersAtOnce))
-        {
-            await Task.WhenAll(some.Select(work));
-        }
-    }
+    /// <summary>Works on several members at a time.</summary>
+    public static async Task WithEachMemberAsync(this MirrorTurn turn, Func<VolumeInfo, Task> work) =>
+        await EachAsync(await turn.ReadMembersAsync(), work);
 
     /// <summary>Takes in the primary's volume, or those that its group has now.</summary>
     public static async Task AdmitAsync(this MirrorTurn turn)
@@ -45,53 +39,23 @@ internal static class MemberSteps
             );
         foreach (VolumeInfo info in wanted.Where(one => one.Mirror.Id != turn.Record.Id))
         {
-            await turn.EnterAsync(info.Name.ToString());
+            await turn.EnterAsync([info.Name.ToString()]);
             await turn.Volumes.Mirrors.MarkAsync(info, new MirrorMark(turn.Record.Id, false), turn.Cancellation);
         }
     }
 
-    /// <summary>Makes the copy of a volume, unless it is there.</summary>
-    public static async Task ProvideAsync(this MirrorTurn turn, MomentPart part)
+    /// <summary>Makes the copies of volumes, unless they are there, and gives each its size.</summary>
+    public static async Task ProvideAsync(this MirrorTurn turn, IReadOnlyList<MomentPart> parts)
     {
-        var mark = new MirrorMark(turn.Record.Id, true);
-        if (await turn.FindAsync(part.Volume) is { } there)
-        {
-            if (there.Mirror != mark || there.DataOffset != part.DataOffset)
-            {
-                throw new VolumeException(
-                    VolumeProblem.Exists,
-                    $"this site has another volume {part.Volume}: rename or remove it"
-                );
-            }
-
-            if (part.IsShare && !there.IsShare)
-            {
-                await turn.Volumes.Mirrors.MarkCopyAsShareAsync(there, turn.Cancellation);
-            }
-
-            return;
-        }
-
-        await turn.EnterAsync(part.Volume);
-        var wanted = new VolumeInfo(
-            VolumeName.Parse(part.Volume),
-            "",
-            0,
-            part.Size,
-            part.ObjectOrder,
-            turn.Site.Time.GetUtcNow().ToUnixTimeMilliseconds(),
-            false
-        );
-        await turn.Volumes.Mirrors.CreateCopyAsync(
-            wanted with
-            {
-                DataOffset = part.DataOffset,
-                ShareGeneration = part.IsShare ? 1UL : 0,
-                Mirror = mark,
-            },
-            turn.Cancellation
-        );
+        List<bool> areThere = await VolumeListing.EachAsync(parts, turn.HasCopyAsync, MembersAtOnce);
+        MomentPart[] missing = [.. parts.Where((_, index) => !areThere[index])];
+        await (missing.Length > 0 ? turn.EnterAsync(missing.Select(part => part.Volume)) : Task.CompletedTask);
+        await EachAsync(parts, part => missing.Contains(part) ? turn.CreateCopyAsync(part) : turn.OpenCopyAsync(part));
     }
+
+    /// <summary>Opens a copy for writing, with the size that it has in a moment.</summary>
+    public static async Task<Volume> OpenCopyAsync(this MirrorTurn turn, MomentPart part) =>
+        await turn.Volumes.Mirrors.OpenCopyAsync(VolumeName.Parse(part.Volume), part.Size, turn.Cancellation);
 
     /// <summary>Gives a group's copies their group.</summary>
     public static async Task GroupAsync(this MirrorTurn turn, Moment moment)
@@ -161,6 +125,63 @@ internal static class MemberSteps
     private static Task<VolumeInfo?> FindAsync(this MirrorTurn turn, string volume) =>
         turn.Volumes.GetAsync(VolumeName.Parse(volume), turn.Cancellation).OrNullAsync();
 
-    private static Task EnterAsync(this MirrorTurn turn, string member) =>
-        turn.SaveAsync(turn.Record with { Members = [.. turn.Record.Members.Union([member])] });
+    private static Task EnterAsync(this MirrorTurn turn, IEnumerable<string> members) =>
+        turn.SaveAsync(turn.Record with { Members = [.. turn.Record.Members.Union(members)] });
+
+    // Side by side, because a change of a header is several synced writes, one after the other.
+    private static async Task EachAsync<T>(IEnumerable<T> members, Func<T, Task> work) =>
+        await VolumeListing.EachAsync(
+            members,
+            async member =>
+            {
+                await work(member);
+                return member;
+            },
+            MembersAtOnce
+        );
+
+    private static async Task<bool> HasCopyAsync(this MirrorTurn turn, MomentPart part)
+    {
+        if (await turn.FindAsync(part.Volume) is not { } there)
+        {
+            return false;
+        }
+
+        if (there.Mirror != new MirrorMark(turn.Record.Id, true) || there.DataOffset != part.DataOffset)
+        {
+            throw new VolumeException(
+                VolumeProblem.Exists,
+                $"this site has another volume {part.Volume}: rename or remove it"
+            );
+        }
+
+        if (part.IsShare && !there.IsShare)
+        {
+            await turn.Volumes.Mirrors.MarkCopyAsShareAsync(there, turn.Cancellation);
+        }
+
+        return true;
+    }
+
+    private static async Task CreateCopyAsync(this MirrorTurn turn, MomentPart part)
+    {
+        var wanted = new VolumeInfo(
+            VolumeName.Parse(part.Volume),
+            "",
+            0,
+            part.Size,
+            part.ObjectOrder,
+            turn.Site.Time.GetUtcNow().ToUnixTimeMilliseconds(),
+            false
+        );
+        await turn.Volumes.Mirrors.CreateCopyAsync(
+            wanted with
+            {
+                DataOffset = part.DataOffset,
+                ShareGeneration = part.IsShare ? 1UL : 0,
+                Mirror = new MirrorMark(turn.Record.Id, true),
+            },
+            turn.Cancellation
+        );
+    }
 }

@@ -15,8 +15,16 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
     private readonly long _began = turn.Site.Time.GetTimestamp();
     private long _bytes;
     private long _sentBytes;
+    private Transfer? _reached; // all before it is durable, but the record may not say so yet
+    private long _saved;
 
     private TransferCost Cost => new(_bytes, _sentBytes, turn.Site.Time.GetElapsedTime(_began).TotalSeconds);
+
+    // The transfer rests while its position is saved, so on slow disks that happens less often.
+    private bool IsSaveDue =>
+        turn.Site.Time.GetElapsedTime(_saved) is var sinceLast
+        && sinceLast > turn.Site.Times.Renewal
+        && sinceLast > 10 * turn.LastSaveTook;
 
     /// <summary>Goes on where the last one stopped, if the peer still has that moment.</summary>
     public async Task RunAsync(MirrorRecord peer)
@@ -36,12 +44,9 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
         }
 
         Moment target = turn.Record.Transfer!.Target;
-        while (turn.Record.Transfer.Part < target.Parts.Length)
+        if (!await FillAllAsync(turn.Record.Transfer))
         {
-            if (!await FillAsync(turn.Record.Transfer))
-            {
-                return;
-            }
+            return;
         }
 
         await turn.WithEachMemberAsync(async copy =>
@@ -66,19 +71,37 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
         await turn.TidyAsync();
     }
 
-    // False if it was told to stop.
+    // False if it was told to stop. The end is saved before a snapshot is begun, so that no refill runs below one.
+    private async Task<bool> FillAllAsync(Transfer start)
+    {
+        await turn.ProvideAsync(start.Target.Parts[start.Part..]);
+        (_reached, _saved) = (start, turn.Site.Time.GetTimestamp());
+        try
+        {
+            while (_reached.Part < start.Target.Parts.Length)
+            {
+                if (!await FillAsync(_reached))
+                {
+                    return false;
+                }
+
+                await (IsSaveDue ? SaveAsync() : Task.CompletedTask);
+            }
+
+            return true;
+        }
+        finally
+        {
+            await SaveAsync();
+        }
+    }
+
     private async Task<bool> FillAsync(Transfer at)
     {
         MomentPart part = at.Target.Parts[at.Part];
         string? since = turn.Record.Newest is { } before && before.Has(part.Volume) ? before.Name : null;
-        await turn.ProvideAsync(part);
-        Volume copy = await turn.Volumes.Mirrors.OpenCopyAsync(
-            VolumeName.Parse(part.Volume),
-            part.Size,
-            turn.Cancellation
-        );
+        Volume copy = await turn.OpenCopyAsync(part);
         var writes = new VolumeWrites(copy, WritesUnderWay);
-        long saved = turn.Site.Time.GetTimestamp();
         bool goesOn = true;
         try
         {
@@ -91,7 +114,7 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
         }
         finally
         {
-            await SaveAsync();
+            await SettleAsync();
         }
 
         return at.Offset == part.Size
@@ -111,33 +134,32 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
                 _sentBytes + sent
             );
             turn.Site.Progress?.Invoke(Math.Min(1, at.Bytes / (at.Target.Bytes + 1.0)));
-            await (IsSaveDue(turn.Site.Time.GetElapsedTime(saved)) ? SaveAsync() : Task.CompletedTask);
+            if (IsSaveDue)
+            {
+                await SettleAsync();
+                await SaveAsync();
+            }
+
             return goesOn = await pace(sent);
         }
 
-        async Task SaveAsync()
+        async Task SettleAsync()
         {
             await writes.EndAsync();
             writes.ThrowIfFailed();
-            Transfer reached = at.Offset < part.Size ? at : at with { Part = at.Part + 1, Offset = 0 };
-            if (turn.Record.Transfer is not { } known || (known.Part, known.Offset) != (reached.Part, reached.Offset))
-            {
-                await turn.SaveAsync(
-                    turn.Record with
-                    {
-                        Transfer = reached,
-                        Cost = _bytes > 0 ? Cost : turn.Record.Cost,
-                    }
-                );
-            }
-
-            saved = turn.Site.Time.GetTimestamp();
+            _reached = at.Offset < part.Size ? at : at with { Part = at.Part + 1, Offset = 0 };
         }
     }
 
-    // The transfer rests while its position is saved, so on slow disks that happens less often.
-    private bool IsSaveDue(TimeSpan sinceLast) =>
-        sinceLast > turn.Site.Times.Renewal && sinceLast > 10 * turn.LastSaveTook;
+    private async Task SaveAsync()
+    {
+        if (turn.Record.Transfer is not { } known || (known.Part, known.Offset) != (_reached!.Part, _reached.Offset))
+        {
+            await turn.SaveAsync(turn.Record with { Transfer = _reached, Cost = _bytes > 0 ? Cost : turn.Record.Cost });
+        }
+
+        _saved = turn.Site.Time.GetTimestamp();
+    }
 
     private static async Task<long> WriteAsync(List<ChangedRange> ranges, VolumeWrites writes)
     {

@@ -86,10 +86,17 @@ public sealed class MirroredVolumes(VolumeStore store)
                 is null
         )
         {
-            await store.Namespaces.CreateNamespaceAsync(
-                new VolumeNamespace(pool.Name, inside, null, null),
-                cancellation
-            );
+            try
+            {
+                await store.Namespaces.CreateNamespaceAsync(
+                    new VolumeNamespace(pool.Name, inside, null, null),
+                    cancellation
+                );
+            }
+            catch (VolumeException e) when (e.Problem == VolumeProblem.Exists)
+            {
+                // It was made for another copy meanwhile.
+            }
         }
 
         VolumeInfo info = await store.Maps.WithMapAsync(

@@ -79,14 +79,18 @@ public sealed class VolumeListing(VolumeStore store)
     }
 
     /// <summary>Calls a function for each item, several at a time.</summary>
+    /// <param name="items">The items.</param>
+    /// <param name="read">The function.</param>
+    /// <param name="atOnce">The most calls under way; at least 1.</param>
     /// <returns>The results, in the order of the items.</returns>
     public static async ValueTask<List<TResult>> EachAsync<T, TResult>(
         IEnumerable<T> items,
-        Func<T, Task<TResult>> read
+        Func<T, Task<TResult>> read,
+        int atOnce = UnderWay
     )
     {
         var results = new List<TResult>();
-        foreach (T[] some in items.Chunk(UnderWay))
+        foreach (T[] some in items.Chunk(atOnce))
         {
             results.AddRange(await Task.WhenAll(some.Select(read)));
         }
