@@ -94,7 +94,7 @@ public sealed class GatewayCore : IVolumeProvider
         CancellationToken cancellation
     )
     {
-        var client = new VolumeClient(initiator.Address, [.. initiator.Names]);
+        var client = new VolumeClient(initiator.Address, [.. initiator.Names]) { Kind = initiator.Kind };
         while (true)
         {
             Volume found = await FindAsync(name, initiator, Registry.Name, cancellation);
@@ -303,7 +303,8 @@ public sealed class GatewayCore : IVolumeProvider
 
                 try
                 {
-                    await KeepForAsync(volume, new(address, names), cancellation);
+                    ClientKinds kind = left.Kinds & ~(ClientKinds.Iscsi | ClientKinds.Nvme);
+                    await KeepForAsync(volume, new(address, names) { Kind = kind }, cancellation);
                 }
                 catch (Exception e) when (e is VolumeException or Wire.MalformedDataException)
                 {

@@ -13,8 +13,11 @@ public sealed record Initiator(string Address, IReadOnlyList<string> Names)
     /// Unix socket, is <see cref="Principal.Inside"/> and may do what the gateway may.</summary>
     public Principal Principal { get; private init; } = Principal.Inside;
 
+    /// <summary>How it uses its volume.</summary>
+    public ClientKinds Kind { get; init; }
+
     /// <summary>The gateway's own NFS server, which alone may open a share.</summary>
-    internal static Initiator ShareServer { get; } = new("NFS", []);
+    internal static Initiator ShareServer { get; } = new("NFS", []) { Kind = ClientKinds.Share };
 
     /// <summary>The names of this machine.</summary>
     public static IReadOnlyList<string> NamesOfThisMachine() => NamesOf(Dns.GetHostName());

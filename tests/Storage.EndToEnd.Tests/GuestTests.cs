@@ -80,6 +80,11 @@ public sealed class GuestTests(ClusterFixture cluster)
             JsonElement openers = info.RootElement.GetProperty("openers");
             return openers.GetArrayLength() == 1 && openers[0].GetProperty("absent_count").GetInt32() == 1;
         });
+        using (JsonDocument info = await cluster.JsonAsync("volume", "info", volume))
+        {
+            Assert.Equal("nbd", info.RootElement.GetProperty("openers")[0].GetProperty("kinds")[0].GetString());
+        }
+
         await RefusedAsync(volume);
         (await cluster.StorageAsync("volume", "disconnect", volume)).Expect();
         (await cluster.StorageAsync("volume", "rm", volume)).Expect();

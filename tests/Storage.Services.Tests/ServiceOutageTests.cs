@@ -2,6 +2,7 @@ using Storage.Cluster;
 using Storage.Coding;
 using Storage.Gateway;
 using Storage.Tests.Kit.Block;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Services.Tests;
@@ -42,7 +43,8 @@ public sealed class ServiceOutageTests
                 default
             );
             var gateway = new GatewayCore(_world.NewStore(), new GatewayOptions("g"));
-            using VolumeSession guest = await gateway.OpenAsync(Disk, new Initiator("10.0.0.1:1", [Host]), default);
+            var client = new Initiator("10.0.0.1:1", [Host]) { Kind = ClientKinds.Nbd | ClientKinds.Iscsi };
+            using VolumeSession guest = await gateway.OpenAsync(Disk, client, default);
             await Task.Delay(TimeSpan.FromSeconds(1), _world.Store.Time);
             const string Open = "volume pool/disk is open by client 10.0.0.1:1 through gateway g";
 

@@ -68,7 +68,10 @@ internal sealed class ClusterVolumes : IAsyncDisposable
         var program = new Initiator(
             $"{Environment.MachineName}:{Environment.ProcessId}",
             _cluster.IdentityName is { } identity ? [identity, .. machine] : machine
-        );
+        )
+        {
+            Kind = ClientKinds.Library,
+        };
         IVolumeKeys? keys = passphrase is { } given ? new GivenPassphrase(given) : null;
         var volume = new StorageVolume(
             this,

@@ -2,6 +2,7 @@ using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Reactor.Sockets;
 using Storage.Security.Tls;
+using Storage.Volumes;
 
 namespace Storage.Nbd;
 
@@ -16,7 +17,7 @@ internal sealed partial class NbdConnection
     {
         get
         {
-            var plain = Initiator.At(_remote, _server.Options.HostNames);
+            var plain = Initiator.At(_remote, _server.Options.HostNames) with { Kind = ClientKinds.Nbd };
             return _principal is null ? plain : plain.As(_principal);
         }
     }

@@ -4,6 +4,7 @@ using Storage.Gateway;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
 using Storage.Reactor.Sockets;
+using Storage.Volumes;
 using Storage.Wire;
 
 namespace Storage.Nbd;
@@ -290,7 +291,7 @@ public sealed class NbdServer : IDisposable
             EndPoint? peer = StreamSocket.PeerOf(client.Descriptor);
             connection = new NbdConnection(this, isLocal: peer is null); // it was let in already
             _connections.Add(connection);
-            var initiator = Initiator.At(peer ?? new LocalClient(0), Options.HostNames);
+            var initiator = Initiator.At(peer ?? new LocalClient(0), Options.HostNames) with { Kind = ClientKinds.Nbd };
             VolumeSession session;
             try
             {

@@ -4,6 +4,7 @@ using Storage.Gateway;
 using Storage.Nbd;
 using Storage.Reactor;
 using Storage.Reactor.Descriptors;
+using Storage.Volumes;
 
 namespace Storage.Vhost;
 
@@ -33,7 +34,10 @@ internal sealed class VhostConnection : IDisposable
     public VhostConnection(VhostLoop home, VhostExport export, SafeFileHandle socket)
     {
         (_home, _export, _socket) = (home, export, new DescriptorSocket(home.Loop, socket));
-        var guest = Initiator.At(new LocalClient(_socket.PeerProcess), home.Options.HostNames);
+        var guest = Initiator.At(new LocalClient(_socket.PeerProcess), home.Options.HostNames) with
+        {
+            Kind = ClientKinds.Vhost,
+        };
         _disk = new VirtioDisk(home, export, guest);
         _disk.Volume.Changed += TellOfSize;
         _disk.Volume.Changed += RememberShutOut;

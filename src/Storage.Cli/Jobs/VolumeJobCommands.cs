@@ -67,8 +67,8 @@ internal static class VolumeJobCommands
         var target = new Argument<string>("NEW") { Description = "Its new name, in another pool: POOL/NAME." };
         return new Verb(
             "move",
-            "Moves a volume to another pool. Guests reconnect once, under the old name, and go on while the data "
-                + "follows; they need a reconnect delay. If it is interrupted, repeat it.",
+            "Moves a volume to another pool. Its clients wait for a moment, and go on under the old name while the "
+                + "data follows; NBD guests need a reconnect delay. If it is interrupted, repeat it.",
             "storage volume move vm1 fast/vm1"
         )
         {

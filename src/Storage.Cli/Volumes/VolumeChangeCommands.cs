@@ -124,13 +124,13 @@ internal static class VolumeChangeCommands
         var qemu = new Option<string?>("--qemu")
         {
             Description =
-                "Monitor (QMP) socket of the guest that uses the volume, to tell it the new size. Its disk has to have "
+                "Monitor (QMP) socket of the guest that uses the volume by NBD, to tell it the new size. Its disk has to have "
                 + "a reconnect delay.",
             HelpName = "SOCKET",
         };
         return new Verb(
             "resize",
-            "Changes a volume's size. Guests see it once they have reconnected.",
+            "Changes a volume's size, and says what its clients have to do to see that.",
             "storage volume resize vm1 --size 20G",
             "storage volume resize vm1 --size 20G --qemu /run/vm1.qmp"
         )
@@ -153,7 +153,11 @@ internal static class VolumeChangeCommands
                 run.Print(
                     volume,
                     $"volume {volume.FullName} has {Amount.Bytes(volume.Size)}"
-                        + (run.Get(qemu) is null ? NextAfterResize(volume) : ", and its guest knows")
+                        + (
+                            run.Get(qemu) is null
+                                ? string.Concat(volume.Advice.Select(text => "\n" + text))
+                                : ", and its guest knows"
+                        )
                 );
 
                 async Task<Volume> ResizeAsync(ClusterServices services, Caller caller)
@@ -165,7 +169,8 @@ internal static class VolumeChangeCommands
                     }
 
                     Volume resized = await services.Volumes.ResizeAsync(request, caller, cancellation);
-                    if (run.Get(qemu) is { } socket)
+                    bool knows = resized.Openers.Count > 0 && resized.Openers.All(opener => opener.Kinds is ["vhost"]);
+                    if (run.Get(qemu) is { } socket && !knows)
                     {
                         using QemuMonitor guest = await QemuMonitor.ConnectAsync(socket, cancellation);
                         var reconnect = new ReconnectVolumeRequest { Volume = request.Volume };
@@ -200,20 +205,4 @@ internal static class VolumeChangeCommands
             }
         );
     }
-
-    // What is left to do for those who have the volume open; nothing if nobody has.
-    private static string NextAfterResize(Volume volume) =>
-        volume.IsShare ? ""
-        : volume.Exported
-            ? "\nIts hosts are told. NVMe hosts see the new size by themselves; iSCSI hosts need a rescan."
-        : volume.Openers.Where(opener => opener.SnapshotId == 0).ToArray() is { Length: > 0 } openers
-            ? $"""
-
-                It is open for {VolumeOutput.Describe(openers)}.
-                To let the guest see the new size ('volume resize --qemu SOCKET' does this by itself):
-                  storage volume reconnect {volume.FullName}
-                  then, once the guest has used the disk again: block_resize in QEMU's monitor, or
-                  virsh blockresize GUEST vda {volume.Size.ToString(CultureInfo.InvariantCulture)}B
-                """
-        : "";
 }

@@ -42,7 +42,7 @@ internal static class VolumeLockCommands
         Argument<string> name = VolumeOutput.Name();
         var confirmed = new Option<bool>("--yes-i-really-mean-it")
         {
-            Description = "Do it: a guest that uses the volume there gets errors for what it writes.",
+            Description = "Do it. Without this option the command says what becomes of the holder's clients.",
         };
         return new Verb(
             "break",

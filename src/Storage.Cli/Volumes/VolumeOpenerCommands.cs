@@ -13,8 +13,8 @@ internal static class VolumeOpenerCommands
         Argument<string> name = VolumeOutput.Name();
         return new Verb(
             "reconnect",
-            "Lets a volume's clients reconnect, so that they see its new size. For guests whose disk has a reconnect "
-                + "delay: others lose it.",
+            "Lets a volume's NBD clients reconnect, so that they see its new size. A guest whose disk has no reconnect "
+                + "delay pauses, or loses the disk.",
             "storage volume reconnect vm1"
         )
         {
@@ -31,7 +31,7 @@ internal static class VolumeOpenerCommands
                 run.Print(asked.Openers, console =>
                     console.WriteLine(
                         asked.Openers.Count == 0
-                            ? $"nobody has volume {volume} open"
+                            ? $"nobody has volume {volume} open who needs a reconnect"
                             : $"volume {volume}: reconnected {VolumeOutput.Describe(asked.Openers)}"
                     )
                 );

@@ -164,7 +164,7 @@ internal static class VolumeQueryCommands
         yield return $"  open for:     {string.Join("\n                ", openers.DefaultIfEmpty("nobody"))}";
         if (volume.SeveralWriters)
         {
-            yield return "  warning: several guests write to it by turns; a file system that is not made for sharing "
+            yield return "  warning: several clients write to it by turns; a file system that is not made for sharing "
                 + "gets damaged";
         }
     }
@@ -180,6 +180,7 @@ internal static class VolumeQueryCommands
             opener.GatewayEnded ? "; the gateway has ended"
             : opener.GatewaySilent ? $"; the gateway is silent since {opener.GatewayLastSeen}"
             : "";
-        return $"{opener.Description}{what}, since {opener.Since}{gateway}";
+        string kinds = opener.Kinds.Count > 0 ? $" ({string.Join(", ", opener.Kinds)})" : "";
+        return $"{opener.Description}{kinds}{what}, since {opener.Since}{gateway}";
     }
 }

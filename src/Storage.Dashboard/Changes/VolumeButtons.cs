@@ -30,7 +30,7 @@ internal static class VolumeButtons
         new("volume detach --force", Privilege.Volumes, "!{volume} --from={node}", run => DetachAsync(run, force: true))
         {
             Warning =
-                "Fences the node: its guest loses the disk at once, and writes that it has not flushed may be lost. "
+                "Fences the node: its clients lose the disk at once, and writes that they have not flushed may be lost. "
                 + "The node cannot open the volume until it is attached again.",
         },
         new("job cancel", Privilege.Volumes, "!{id}", CancelJobAsync),
@@ -91,11 +91,7 @@ internal static class VolumeButtons
             AllowShrink = run.Change.Verb.Contains("--allow-shrink"),
         };
         Volume volume = await run.CallAsync(all => all.Volumes.ResizeAsync(request, run.Caller, default));
-        string next =
-            !volume.Exported && volume.Openers.Any(opener => opener.SnapshotId == 0)
-                ? $"\nIts guest sees that after 'storage volume reconnect {volume.FullName}' and QEMU's block_resize."
-                : "";
-        return $"volume {volume.FullName} has {Amount.Bytes(volume.Size)}{next}";
+        return string.Join('\n', [$"volume {volume.FullName} has {Amount.Bytes(volume.Size)}", .. volume.Advice]);
     }
 
     private static async Task<string> RenameAsync(ChangeRun run)

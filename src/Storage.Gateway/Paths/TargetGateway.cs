@@ -78,7 +78,11 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
         CancellationToken cancellation
     )
     {
-        initiator = initiator with { Names = [.. initiator.Names.Prepend(host.Name).Distinct()] };
+        initiator = initiator with
+        {
+            Names = [.. initiator.Names.Prepend(host.Name).Distinct()],
+            Kind = target.Protocol == TargetProtocol.Iscsi ? ClientKinds.Iscsi : ClientKinds.Nvme,
+        };
         VolumeSession volume = await OpenVolumeAsync(target, initiator, cancellation);
         ExportedVolume export = volume.Open.Export ??= Export(volume.Open);
         var session = new TargetSession(export, volume, Directory, (target, host, nexus));

@@ -92,7 +92,10 @@ internal sealed class ServedVolume : IVolumeProvider
             Warn = MapServer.Log,
         };
         var core = new GatewayCore(store, options);
-        var initiator = new Initiator($"{Environment.MachineName}:{Environment.ProcessId}", names);
+        var initiator = new Initiator($"{Environment.MachineName}:{Environment.ProcessId}", names)
+        {
+            Kind = ClientKinds.Mapping,
+        };
         return new ServedVolume(
             core,
             record,

@@ -21,7 +21,7 @@ public sealed class GuestCheck(OutageCheck outages, bool isWaived)
         RequireNoneAsync(
             patience => outages.NameGuestsWithoutOtherPathAsync(map, HostDaemons.Of(map, host).Gateways, patience),
             $"guests have no path but through {host}",
-            "Move or stop those guests. If they reconnect by themselves, as to a shared address, or may wait",
+            "Move or stop those clients. If they go on at a shared address, or may wait",
             cancellation
         );
 

@@ -101,7 +101,12 @@ public sealed class OutageCheck(
 
     /// <summary>Names the first few clients that have a volume open; null if there are none.</summary>
     public Task<string?> NameGuestsAsync(ClusterMap map, CancellationToken cancellation) =>
-        NameOpenersAsync([.. map.VisiblePools], static (_, opener) => opener.ClientCount > 0, cancellation);
+        NameOpenersAsync(
+            [.. map.VisiblePools],
+            static (_, opener) => opener.ClientCount > 0,
+            cancellation,
+            static (use, name) => use.Ending(name)
+        );
 
     /// <summary>Names the first few clients that reach a volume only through some gateways; null if there are none.
     /// </summary>
@@ -119,7 +124,8 @@ public sealed class OutageCheck(
             (volume, opener) =>
                 IsOfAny(opener, stopped)
                 && !opener.HasAllHostsIn(volume.Openers.All.Where(other => !IsOfAny(other, lost))),
-            cancellation
+            cancellation,
+            static (use, _) => use.WithoutGateway
         );
 
         // Volumes know a gateway as "nbd at HOST, IP:PORT".
@@ -218,12 +224,13 @@ public sealed class OutageCheck(
     private Task<string?> NameOpenersAsync(
         PoolInfo[] pools,
         Func<Block.VolumeInfo, Volumes.VolumeOpener, bool> isHit,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        Func<Volumes.VolumeUse, Block.VolumeName, string>? remark = null
     ) =>
         pools.Length == 0
             ? Task.FromResult<string?>(null)
             : withServices(
-                services => OpenVolumes.NameAsync(services.Context.Store, pools, isHit, cancellation),
+                services => OpenVolumes.NameAsync(services.Context.Store, pools, isHit, cancellation, remark),
                 cancellation
             );
 }

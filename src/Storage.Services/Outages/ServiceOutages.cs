@@ -49,10 +49,7 @@ internal static class ServiceOutages
             async patience =>
             {
                 VolumeInfo info = await store.GetAsync(volume, patience);
-                return Tell(
-                    "guests would get errors from now on",
-                    OpenVolumes.Name(info, opener => node is null || opener.Initiators.Any(IsOfNode))
-                );
+                return Tell(info, opener => node is null || opener.Initiators.Any(IsOfNode), use => use.WhenFenced);
 
                 // The node may be attached under a longer name than the one that was typed.
                 bool IsOfNode(IReadOnlyList<string> names) =>
@@ -72,11 +69,7 @@ internal static class ServiceOutages
     ) =>
         caller.AnnounceAsync(
             store.Time,
-            async patience =>
-                Tell(
-                    "connections would be cut, so guests without a reconnect delay would pause or lose the disk",
-                    OpenVolumes.Name(await store.GetAsync(volume, patience), static _ => true)
-                ),
+            async patience => Tell(await store.GetAsync(volume, patience), static _ => true, use => use.WhenCut),
             cancellation
         );
 
@@ -128,6 +121,16 @@ internal static class ServiceOutages
     /// <summary>Before an operation whose effect needs no search.</summary>
     public static Task BeforeAsync(this Caller caller, string effect) =>
         caller.Announce?.Invoke(new Outage([effect])) ?? Task.CompletedTask;
+
+    private static string? Tell(VolumeInfo volume, Func<VolumeOpener, bool> isHit, Func<VolumeUse, string?> harm)
+    {
+        bool IsHarmed(VolumeOpener opener) =>
+            isHit(opener) && VolumeUse.Join(VolumeUse.Of(volume, [opener]), harm) is not null;
+
+        return VolumeUse.Join(VolumeUse.Of(volume, volume.Openers.All.Where(IsHarmed)), harm) is { } effect
+            ? Tell(effect, OpenVolumes.Name(volume, IsHarmed))
+            : null;
+    }
 
     private static string? Tell(string effect, string? users) => users is null ? null : $"{effect}: {users}";
 }

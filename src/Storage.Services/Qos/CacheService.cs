@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
+using Storage.Volumes;
 
 namespace Storage.Services;
 
@@ -52,9 +53,14 @@ public sealed class CacheService(ServiceContext context)
     private async Task<VolumeCache> DescribeAsync(VolumeName name, Caller caller, CancellationToken cancellation)
     {
         VolumeInfo volume = await context.Store.GetAsync(name, cancellation);
-        if (volume.CacheBytes > 0 && volume.Targets.Contains(0))
+        ClientKinds evenIfIdle =
+            volume.IsShare ? ClientKinds.Share
+            : volume.Targets.Contains(0) ? ClientKinds.Iscsi | ClientKinds.Nvme
+            : ClientKinds.Unknown;
+        IEnumerable<VolumeUse> uses = VolumeUse.Of(volume).Concat(VolumeUse.Of(evenIfIdle));
+        if (volume.CacheBytes > 0 && VolumeUse.Join(uses, use => use.WhyUncached) is { } reason)
         {
-            caller.Warn($"the cache of volume {volume.Name} is not used while it is exported by iSCSI or NVMe");
+            caller.Warn($"the cache of volume {volume.Name} is not used while {reason}");
         }
 
         return new VolumeCache

@@ -37,16 +37,24 @@ public sealed class OpenerService(ServiceContext context)
             return Describe(await context.Store.BreakLockAsync(name, cancellation));
         }
 
-        return await context.Store.GetLockAsync(name, cancellation) is { } held
-            ? throw new ServiceException(
-                ErrorCode.InUse,
-                $"volume {name} is written to by {held.Holder}: its guest would get errors for what it writes from "
-                    + "now on. Say --yes-i-really-mean-it to do it."
-            )
-            : Describe(null);
+        if (await context.Store.GetLockAsync(name, cancellation) is not { } held)
+        {
+            return Describe(null);
+        }
+
+        VolumeInfo volume = await context.Store.GetAsync(name, cancellation);
+        IEnumerable<VolumeOpener> holders = volume.Openers.All.Where(one =>
+            one.Snapshot == 0 && one.Gateway == held.Holder
+        );
+        string harm = VolumeUse.Join(VolumeUse.Of(volume, holders), use => use.WhenFenced) ?? "its writes would fail";
+        throw new ServiceException(
+            ErrorCode.InUse,
+            $"volume {name} is written to by {held.Holder}: {harm}. Say --yes-i-really-mean-it to do it."
+        );
     }
 
     /// <summary>Has gateways end the connections of a volume's clients, so that these come back.</summary>
+    /// <returns>The gateways that had such clients. Clients that see a new size by themselves stay connected.</returns>
     /// <exception cref="VolumeException">There is no such volume, or a living gateway does not react.</exception>
     public async Task<OpenerList> ReconnectAsync(
         ReconnectVolumeRequest request,
@@ -57,7 +65,16 @@ public sealed class OpenerService(ServiceContext context)
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
         await caller.BeforeReconnectAsync(context.Store, name, cancellation);
         IReadOnlyList<VolumeOpener> asked = await context.Store.Openers.ReconnectAsync(name, cancellation);
-        return new OpenerList { Openers = { asked.Select(VolumeMessages.Describe) } };
+        VolumeInfo volume = await context.Store.GetAsync(name, cancellation);
+        ILookup<bool, VolumeOpener> reconnects = asked.ToLookup(one =>
+            VolumeUse.Of(volume, [one]).Any(use => use.Reconnects)
+        );
+        foreach (VolumeOpener opener in reconnects[false])
+        {
+            caller.Warn($"{opener.Describe()} needs no reconnect to see a new size, and stays connected");
+        }
+
+        return new OpenerList { Openers = { reconnects[true].Select(VolumeMessages.Describe) } };
     }
 
     /// <summary>Has gateways forget the clients of a volume that are not connected.</summary>

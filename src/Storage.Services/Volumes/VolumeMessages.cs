@@ -94,6 +94,7 @@ public static class VolumeMessages
             Writes = opener.Writes,
             Since = Times.Text(opener.SinceUnixMilliseconds),
             Description = opener.Describe(),
+            Kinds = { VolumeUse.Of(opener.Kinds).Select(use => use.Name) },
         };
 
     internal static TrashEntry Describe(TrashedVolume trashed)

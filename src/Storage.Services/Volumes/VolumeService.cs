@@ -144,7 +144,9 @@ public sealed class VolumeService(ServiceContext context)
 
         VolumeInfo after = await Store.Resizer.ResizeFoundAsync(before, size, request.AllowShrink, cancellation);
         VolumeSizes.TellOfRounding(request.Size, after.UsableSize, caller.Warn);
-        return VolumeMessages.Describe(after);
+        Contracts.Volume resized = VolumeMessages.Describe(after);
+        resized.Advice.Add(VolumeUse.Of(after).Select(use => use.AfterGrowth(after.Name, after.UsableSize)));
+        return resized;
     }
 
     /// <summary>Renames a volume within its pool. The caller needs to write both namespaces.</summary>

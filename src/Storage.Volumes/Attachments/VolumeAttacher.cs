@@ -274,8 +274,7 @@ public sealed class VolumeAttacher(VolumeStore store)
             opener => new VolumeException(
                 VolumeProblem.InUse,
                 $"volume {steps.Info.Name} is open for {opener.Describe()}, which the attachment to {wanted.Name} "
-                    + "would not allow: close it there first"
-                    + (opener.AbsentCount == 0 ? "" : ", or have a guest that is gone forgotten ('volume disconnect')")
+                    + $"would not allow: first {VolumeUse.HowToEnd(steps.Info, steps.Info.Name, [opener])}"
             ),
             _ => TimeSpan.Zero
         );
@@ -308,8 +307,8 @@ public sealed class VolumeAttacher(VolumeStore store)
                 users,
                 opener => new VolumeException(
                     VolumeProblem.InUse,
-                    $"volume {steps.Info.Name} is still open for {opener.Describe()}: close it there first, or add "
-                        + "--force to cut that node off"
+                    $"volume {steps.Info.Name} is still open for {opener.Describe()}: first "
+                        + $"{VolumeUse.HowToEnd(steps.Info, steps.Info.Name, [opener])}. Or add --force to cut that node off"
                 ),
                 opener =>
                     opener.AbsentCount == opener.ClientCount ? store.LockTimes.Patience

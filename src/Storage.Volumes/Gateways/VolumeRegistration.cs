@@ -22,6 +22,7 @@ public sealed class VolumeRegistration
     private bool _writes;
     private bool _warned;
     private int _absent;
+    private ClientKinds _lastKind;
 
     internal VolumeRegistration(VolumeGateway gateway, Volume volume, ulong session)
     {
@@ -74,6 +75,10 @@ public sealed class VolumeRegistration
             )
             {
                 AbsentCount = _absent,
+                Kinds =
+                    _clients.Count == 0
+                        ? _lastKind
+                        : _clients.Aggregate(ClientKinds.Unknown, (all, one) => all | one.Kind),
                 LockOwner = Volume.Lock?.Owner ?? 0,
                 ClientNames = [.. listed.Select(client => client.Names)],
                 HasUnlistedNames = distinct.Length > listed.Length,
@@ -122,6 +127,7 @@ public sealed class VolumeRegistration
     public void RemoveClient(VolumeClient client)
     {
         _clients.Remove(client);
+        _lastKind = client.Kind;
         Change();
     }
 

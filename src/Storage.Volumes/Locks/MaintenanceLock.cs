@@ -107,10 +107,14 @@ internal sealed class MaintenanceLock
                 if (state == GatewayState.Alive)
                 {
                     throw InUse(
-                        $"volume {volume.Name}",
-                        opener,
-                        head.Openers.All.Where(other => other != opener && other is { Snapshot: 0, ClientCount: > 0 }),
-                        volume.IsShare
+                        volume,
+                        volume.Name,
+                        [
+                            opener,
+                            .. head.Openers.All.Where(other =>
+                                other != opener && other is { Snapshot: 0, ClientCount: > 0 }
+                            ),
+                        ]
                     );
                 }
 
@@ -136,7 +140,7 @@ internal sealed class MaintenanceLock
                     VolumeProblem.InUse,
                     head.Maintenance == held.Owner
                         ? $"volume {volume.Name} is being changed by {held.Holder}: try again when that is done"
-                        : $"volume {volume.Name} is written to by {held.Holder}: detach it there first"
+                        : $"volume {volume.Name} is written to by {held.Holder}: stop its client there first"
                 );
             }
 
@@ -180,27 +184,17 @@ internal sealed class MaintenanceLock
         async ValueTask<VolumeOpeners> RereadAsync() => (await steps.ReadAsync(cancellation)).Openers;
     }
 
-    /// <summary>The refusal to change what somebody has open.</summary>
-    public static VolumeException InUse(
-        string what,
-        VolumeOpener opener,
-        IEnumerable<VolumeOpener>? others = null,
-        bool isShare = false
-    ) =>
+    /// <summary>The refusal to change a volume or snapshot that some gateways, at least one, have open.</summary>
+    public static VolumeException InUse(VolumeInfo volume, VolumeName name, IReadOnlyList<VolumeOpener> openers) =>
         new(
             VolumeProblem.InUse,
             string.Create(
                 System.Globalization.CultureInfo.InvariantCulture,
-                $"{what} is open since "
-                    + $"{DateTimeOffset.FromUnixTimeMilliseconds(opener.SinceUnixMilliseconds):yyyy-MM-ddTHH:mm:ss}Z "
-                    + $"for {string.Join(", and for ", (others ?? []).Prepend(opener).Select(one => one.Describe()))}: "
+                $"{(name.Snapshot is null ? "volume" : "snapshot")} {name} is open since "
+                    + $"{DateTimeOffset.FromUnixTimeMilliseconds(openers[0].SinceUnixMilliseconds):yyyy-MM-ddTHH:mm:ss}Z "
+                    + $"for {string.Join(", and for ", openers.Select(one => one.Describe()))}: "
+                    + $"first {VolumeUse.HowToEnd(volume, name, openers)}"
             )
-                + (
-                    isShare ? "unmount it on all clients first, and wait some seconds until its gateway has closed it"
-                    : opener.AbsentCount == 0 ? "detach it there first"
-                    : "detach it there first, or, if that guest is gone for good, have it forgotten ('volume "
-                        + "disconnect')"
-                )
         );
 
     /// <summary>Shows that the command is alive, if that is due.</summary>

@@ -30,6 +30,9 @@ public sealed record VolumeOpener(
     /// back when they do.</summary>
     public int AbsentCount { get; init; }
 
+    /// <summary>How its clients use the volume, or how the last one did if it was cut off.</summary>
+    public ClientKinds Kinds { get; init; }
+
     /// <summary>The owner that the gateway's writes name, by which they can be fenced. It is 0 for a snapshot, and for
     /// gateways of release 1.3.</summary>
     public ulong LockOwner { get; init; }

@@ -7,10 +7,11 @@ namespace Storage.Volumes;
 /// <summary>
 /// The gateways that have a volume open. Attribute <c>openers</c> of the header object, missing or empty for none:
 /// version u8, count i32, and per gateway a length-prefixed record: gateway (string), instance u64, session u64,
-/// snapshot u64, since i64, flags u8 (1: writes), clients i32, count i32 and that many addresses (strings), absent
-/// clients i32. Records of release 1.3 end there. Newer ones go on: lock owner u64, unlisted names u8, and for each
-/// address a count i32 and that many names (strings); then, if there are unlisted names, a count i32 and that many
-/// hashes u64 of unlisted hosts. What a later build adds to a record is kept. Immutable.
+/// snapshot u64, since i64, flags u8 (1: writes; above it <see cref="ClientKinds"/>, which release 1.5 ignores),
+/// clients i32, count i32 and that many addresses (strings), absent clients i32. Records of release 1.3 end there.
+/// Newer ones go on: lock owner u64, unlisted names u8, and for each address a count i32 and that many names (strings);
+/// then, if there are unlisted names, a count i32 and that many hashes u64 of unlisted hosts. What a later build adds
+/// to a record is kept. Immutable.
 /// </summary>
 public sealed class VolumeOpeners
 {
@@ -139,7 +140,7 @@ public sealed class VolumeOpeners
         writer.WriteUInt64(opener.Session);
         writer.WriteUInt64(opener.Snapshot);
         writer.WriteInt64(opener.SinceUnixMilliseconds);
-        writer.WriteByte(opener.Writes ? WritesFlag : (byte)0);
+        writer.WriteByte((byte)((opener.Writes ? WritesFlag : 0) | ((int)opener.Kinds << 1)));
         writer.WriteInt32(opener.ClientCount);
         writer.WriteInt32(opener.Clients.Count);
         foreach (string client in opener.Clients)
@@ -179,12 +180,14 @@ public sealed class VolumeOpeners
         ulong session = reader.ReadUInt64();
         ulong snapshot = reader.ReadUInt64();
         long since = reader.ReadInt64();
-        bool writes = (reader.ReadByte() & WritesFlag) != 0;
+        byte flags = reader.ReadByte();
+        bool writes = (flags & WritesFlag) != 0;
         int count = reader.ReadInt32();
         string[] clients = ReadStrings(ref reader);
         var opener = new VolumeOpener(gateway, instance, session, snapshot, since, writes, count, clients)
         {
             AbsentCount = reader.ReadInt32(),
+            Kinds = (ClientKinds)(flags >> 1),
         };
         if (reader.Remaining == 0)
         {

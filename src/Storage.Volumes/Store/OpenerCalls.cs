@@ -237,7 +237,7 @@ public sealed class OpenerCalls(VolumeStore store)
             GatewayState state = await gateways.LookAtOpenerAsync(opener, Stays, RereadAsync, cancellation);
             if (state == GatewayState.Alive)
             {
-                throw MaintenanceLock.InUse($"snapshot {info.Name with { Snapshot = snapshot.Name }}", opener);
+                throw MaintenanceLock.InUse(info, info.Name with { Snapshot = snapshot.Name }, [opener]);
             }
 
             dead &= state == GatewayState.Dead;

@@ -203,7 +203,7 @@ public sealed class StorageVolumeTests : IAsyncLifetime
         StorageVolume[] volumes = await Task.WhenAll(
             Enumerable.Range(0, 5).Select(_ => _cluster.OpenVolumeAsync("disk"))
         );
-        Assert.Single((await _cluster.GetVolumeAsync("disk")).Openers.All);
+        Assert.Equal(ClientKinds.Library, Assert.Single((await _cluster.GetVolumeAsync("disk")).Openers.All).Kinds);
 
         await Task.WhenAll(volumes[1..].Select(volume => volume.DisposeAsync().AsTask()));
         await volumes[0].WriteAsync(0, new byte[1]);

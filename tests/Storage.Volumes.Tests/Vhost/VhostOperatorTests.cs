@@ -33,6 +33,15 @@ public sealed class VhostOperatorTests : IDisposable
 
     public void Dispose() => _world.Dispose();
 
+    [Fact]
+    public void TheHeaderTellsThatTheGuestUsesVhost()
+    {
+        StartAndWrite();
+        _world.Run(async () =>
+            Assert.Equal(ClientKinds.Vhost, Assert.Single((await Store.GetAsync(s_name)).Openers.All).Kinds)
+        );
+    }
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]

@@ -124,7 +124,10 @@ public sealed class UblkQueueTests
             await PauseAsync();
             Assert.All(writes.Where(write => write.IsCompleted), write => Assert.Equal(512, write.Result));
             Assert.False(writes[^1].IsCompleted);
-            Assert.Single((await _world.Store.GetAsync(Name("disk"))).Openers.All);
+            Assert.Equal(
+                ClientKinds.Mapping,
+                Assert.Single((await _world.Store.GetAsync(Name("disk"))).Openers.All).Kinds
+            );
         });
 
     [Fact]

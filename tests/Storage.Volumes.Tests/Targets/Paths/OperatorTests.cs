@@ -31,6 +31,17 @@ public sealed class OperatorTests
             }
         );
 
+    [Theory]
+    [InlineData(TargetProtocol.Iscsi, ClientKinds.Iscsi)]
+    [InlineData(TargetProtocol.Nvme, ClientKinds.Nvme)]
+    public void The_header_tells_by_which_protocol_hosts_use_a_volume(TargetProtocol protocol, ClientKinds kind) =>
+        _world.Run(async () =>
+        {
+            await _world.Store.CreateAsync(Disk, 1 << 20);
+            await _world.A.OpenAsync(await _world.ExportAsync("disk", protocol, Hosts));
+            Assert.Equal(kind, Assert.Single((await _world.Store.GetAsync(Disk)).Openers.All).Kinds);
+        });
+
     // A tenant may change the header, but may not call the gateways.
     [Fact]
     public void A_reconnect_shows_hosts_a_size_of_which_their_gateways_were_not_told() =>
