@@ -144,6 +144,8 @@ public sealed class ClusterSimulationTests
     [InlineData("devices", 860917757)] // JournalDamageTests.TwoMisdirectedBatchesAtTheTail…
     [InlineData("beyond", 860918020)] // LostLogTests.AVolumeWithoutItsHeaderIsRemovedWhile…
     [InlineData("read-only", 94)] // DiskModelTests
+    [InlineData("mirrors", 5022)] // none: on slow disks a group's copy lagged, since its steps ran one by one
+    [InlineData("mirrors", 40018)] // the same
     public void SeedsThatFoundABugPass(string scenario, ulong seed) =>
         Assert.Null(new SimulationRun(seed, Scenario.Load(scenario)).Execute().Failure);
 

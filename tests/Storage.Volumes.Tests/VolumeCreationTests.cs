@@ -222,6 +222,19 @@ public sealed class VolumeCreationTests
             Assert.True(spared > 1, "another mirror has removed the unfinished copy");
         });
 
+    [Fact]
+    public void CopiesThatAreMadeSideBySideShareTheirNewNamespace() =>
+        _world.Run(async () =>
+        {
+            VolumeName[] names = [Name("fast/shop/a"), Name("fast/shop/b"), Name("fast/shop/c")];
+            await Task.WhenAll(
+                names.Select(name =>
+                    Store.Mirrors.CreateCopyAsync(new(name, "", 0, ObjectBytes, 22, 0, false), default).AsTask()
+                )
+            );
+            Assert.Equal(names, await Store.ListAsync("fast"));
+        });
+
     private static bool EntersName(string name, ObjectOperation operation) =>
         name == VolumeObjects.Directory && HasStep(operation, OperationCode.RemoveOmap);
 
