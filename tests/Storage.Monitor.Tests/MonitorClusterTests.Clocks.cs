@@ -263,6 +263,50 @@ public sealed partial class MonitorClusterTests
         Assert.All(_nodes, node => AssertTrusted(node.Daemon!.Clock, TrueTime));
     }
 
+    [Theory]
+    [InlineData(0, 4, null)]
+    [InlineData(20, 4, null)]
+    [InlineData(0, 50, "CLOCK_LEAP")]
+    [InlineData(20, 30, "CLOCK_LEAP")]
+    [InlineData(40, 0, null)]
+    public void ALoneMonitorThatStartsWithAFastClockTakesTheTimeOfTheOsds(int minutesOff, int ahead, string? code)
+    {
+        ShrinkTo(1);
+        TimeSpan step = TimeSpan.Zero;
+        StartOsdClocks(() => step, () => TimeSpan.Zero, () => TimeSpan.Zero);
+        Kill(_nodes[0]);
+        _loop.RunFor(TimeSpan.FromMinutes(minutesOff));
+        _nodes[0].Clock!.Ahead = step = TimeSpan.FromMinutes(ahead);
+        Start(_nodes[0]);
+
+        Assert.False(
+            _loop.RunUntil(
+                () => _nodes[0].Daemon!.Clock.Judge().HasReached(TrueTime.AddSeconds(6)),
+                TimeSpan.FromSeconds(60)
+            ),
+            "something could have expired early"
+        );
+        Assert.Equal(code, ClockChecks().Keys.SingleOrDefault());
+        _nodes[0].Clock!.Ahead = step = TimeSpan.Zero;
+        _loop.RunFor(TimeSpan.FromSeconds(15));
+        Assert.Empty(ClockChecks());
+        AssertTrusted(_nodes[0].Daemon!.Clock, TrueTime);
+    }
+
+    [Theory]
+    [InlineData(-15)]
+    [InlineData(-40 * 24 * 60)]
+    public void OneOsdsSlowClockDoesNotShortenALoneMonitorsOutage(int minutes)
+    {
+        ShrinkTo(1);
+        StartOsdClocks(() => TimeSpan.FromMinutes(minutes), () => TimeSpan.Zero, () => TimeSpan.Zero);
+        Kill(_nodes[0]);
+        _loop.RunFor(TimeSpan.FromMinutes(20));
+        Start(_nodes[0]);
+        _loop.RunFor(TimeSpan.FromSeconds(10));
+        AssertTrusted(_nodes[0].Daemon!.Clock, TrueTime);
+    }
+
     [Fact]
     public void AnOperatorConfirmsAStepThatIsTooSmallForALeap()
     {
@@ -295,10 +339,23 @@ public sealed partial class MonitorClusterTests
         _loop.RunFor(TimeSpan.FromSeconds(3));
     }
 
-    // Stands for a daemon with a wall clock of its own, which asks the first monitor for the time.
-    private void ShowClock(string host, ulong id, Func<TimeSpan> ahead)
+    private void StartOsdClocks(params Func<TimeSpan>[] ahead)
     {
-        ITransport transport = _network.CreateTransport(host, new PeerIdentity(EntityKind.Client, id, id), Fsid);
+        for (int osd = 0; osd < ahead.Length; osd++)
+        {
+            var create = new OsdCreateRequest { Uuid = CoreHarness.Uuid(osd).ToString() };
+            Ask(_nodes[0], "OsdCreate", create, OsdCreateReply.Parser);
+            Ask(_nodes[0], "OsdIn", new OsdIdsRequest { Osds = { osd } }, ChangeReply.Parser);
+            ShowClock($"host{osd}", (ulong)osd, ahead[osd], EntityKind.Osd);
+        }
+
+        _loop.RunFor(TimeSpan.FromSeconds(5));
+    }
+
+    // Stands for a daemon with a wall clock of its own, which asks the first monitor for the time.
+    private void ShowClock(string host, ulong id, Func<TimeSpan> ahead, EntityKind kind = EntityKind.Client)
+    {
+        ITransport transport = _network.CreateTransport(host, new PeerIdentity(kind, id, id + 1), Fsid);
         var machine = new SteppedClock(_loop.TimeProvider);
         var asker = new TimeAsker(new TimeFollower(machine));
         IConnection? connection = null;

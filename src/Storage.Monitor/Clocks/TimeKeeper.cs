@@ -28,6 +28,7 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
 
     private TimeSpan _judgedAt;
     private TimeSpan _followsUntil;
+    private OutageWitnesses? _witnesses;
 
     private CarriedTime Time => context.Carried;
 
@@ -45,6 +46,7 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
         if (
             context.Leader.IsLeading
             && context.Map?.Level >= FormatLevel.ClusterTime
+            && _witnesses?.AreAwaited(context.Map, Time.Running) != true
             && Time.Read() is { State: not TimeState.Unknown } reading
             && (Recorded is not { } recorded || (reading.Kept - recorded).Duration() >= s_recordInterval)
         )
@@ -62,6 +64,17 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
         }
 
         return Time.Read();
+    }
+
+    /// <summary>Takes what an OSD's wall clock shows.</summary>
+    public void OnOsdClock(ulong osd, string host, DateTimeOffset shown)
+    {
+        _ = Read(); // after a start, this finds out whether witnesses are needed
+        if (_witnesses is not null)
+        {
+            _witnesses.Note(osd, host, shown, Time.Running);
+            Judge();
+        }
     }
 
     /// <summary>Takes another monitor's answer. A monitor that has just started takes the time from any other one,
@@ -100,6 +113,7 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
             CultureInfo.InvariantCulture,
             $"the cluster's time is {confirmed.UtcDateTime:yyyy-MM-dd HH:mm} UTC"
         );
+        _witnesses = null;
         Time.Take(new TimeReading(TimeState.Agreed, confirmed), now);
         context.Leader.Change(
             (draft, _) =>
@@ -145,14 +159,33 @@ internal sealed class TimeKeeper(MonitorContext context, PeerTable peers, ClockS
         }
         else if (reading.State != TimeState.Unknown)
         {
-            Time.Take(Next(reading, agreed, passed), now);
+            Time.Take(Witnessed(Next(reading, agreed, passed), now), now);
         }
         else if (context.Leader.IsLeading || peers.Leader?.Level is > 0 and < FormatLevel.ClusterTime)
         {
             // Only the leader is sure to have the newest record. Under an older leader there is none.
             var resumed = new TimeReading(TimeState.Agreed, Recorded ?? agreed) { IsResumed = true };
-            Time.Take(Next(resumed, agreed, TimeSpan.Zero), now);
+            bool isAlone = context.Raft.Configuration.Voters.Length == 1;
+            _witnesses = isAlone && Recorded is { } recorded ? new OutageWitnesses(recorded, now) : null;
+            Time.Take(Witnessed(Next(resumed, agreed, TimeSpan.Zero), now), now);
         }
+    }
+
+    private TimeReading Witnessed(TimeReading reading, TimeSpan now)
+    {
+        if (_witnesses is not { } witnesses || context.Map is not { } map)
+        {
+            return reading;
+        }
+
+        if (witnesses.AreAwaited(map, now))
+        {
+            return reading with { State = TimeState.Unconfirmed };
+        }
+
+        // What the monitor's clock is ahead then is a step like any other.
+        _witnesses = witnesses.AreDone(map, now) ? null : witnesses;
+        return reading with { Kept = witnesses.Correct(reading.Kept, now) };
     }
 
     private TimeReading Next(TimeReading reading, DateTimeOffset agreed, TimeSpan passed)

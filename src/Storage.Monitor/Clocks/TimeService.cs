@@ -21,6 +21,12 @@ internal sealed class TimeService(MonitorContext context, TimeKeeper keeper, Rep
             return;
         }
 
+        string host = connection.Label?.Host ?? connection.RemoteAddress.Host ?? "";
+        if (session.Peer.Kind == EntityKind.Osd)
+        {
+            keeper.OnOsdClock(session.Peer.Id, host, DateTimeOffset.UnixEpoch + question.Shown);
+        }
+
         TimeReading reading = keeper.Read();
         _writer.Clear();
         question.Answer(_writer, reading);
@@ -37,7 +43,7 @@ internal sealed class TimeService(MonitorContext context, TimeKeeper keeper, Rep
             session.HasWrongClock = isWrong;
             _writer.Clear();
             _writer.WriteString(NameOf(connection));
-            _writer.WriteString(connection.Label?.Host ?? connection.RemoteAddress.Host ?? "");
+            _writer.WriteString(host);
             _writer.WriteInt64(question.Error.Ticks);
             _writer.WriteInt64((DateTimeOffset.UnixEpoch + question.Shown - reading.Kept).Ticks);
             reports.SubmitRepeated(session, MessageType.WrongClock, _writer.WrittenSpan, FormatLevel.ClusterTime);
