@@ -76,8 +76,10 @@ public sealed record MirrorSite(
     /// <summary>What the peer says now, with its moments' times by this site's clock.</summary>
     public async Task<SiteState> AskAsync(MirrorPeer peer, CancellationToken cancellation, string only = "")
     {
-        DateTimeOffset asked = Time.GetUtcNow(); // so that a slow answer makes no copy look younger
+        // Neither a slow answer nor a step of the time meanwhile may make a copy look younger.
+        (DateTimeOffset before, long began) = (Time.GetUtcNow(), Time.GetTimestamp());
         SiteState state = await Connect(peer).AskAsync(only, cancellation);
+        DateTimeOffset asked = ((DateTimeOffset[])[before, Time.GetUtcNow() - Time.GetElapsedTime(began)]).Min();
         return Array.TrueForAll(state.Mirrors, mirror => mirror?.IsSound() == true)
             ? state with
             {

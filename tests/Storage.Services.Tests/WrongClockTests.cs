@@ -101,6 +101,36 @@ public sealed class WrongClockTests
         Assert.Equal(isLate, new MirrorStatus(copy, null, now).IsLate);
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(-30)]
+    [InlineData(30)]
+    public void AStepOfTheTimeDuringAQuestionMakesNoCopyLookYounger(int seconds) =>
+        _world.Run(async () =>
+        {
+            var time = new SteppedClock(_world.Store.Time);
+            var plan = new MirrorPlan(Guid.Empty, TimeSpan.FromMinutes(5), TimeSpan.FromMinutes(15));
+            DateTimeOffset there = DateTimeOffset.UnixEpoch.AddYears(50);
+            string name = new MirrorMark(1, false).Prefix + "x";
+            Moment[] moments = [new(name, there.AddMinutes(-1), plan.Peer, 1, [new("pool/disk", 512, 22, 0)])];
+            var mirror = new MirrorRecord("pool/disk", 1, false, plan, MirrorRole.Primary, there, [], moments);
+            var link = new AnsweringPeer(() =>
+            {
+                time.Ahead = TimeSpan.FromSeconds(seconds);
+                return new SiteState(there, [mirror], []);
+            });
+            var site = new MirrorSite(Guid.Empty, 1, _world.Store.Client, _world.Store.Authority, time, new(1), _ =>
+                link
+            )
+            {
+                Time = time,
+            };
+
+            var peer = new MirrorPeer(new SiteContact(Guid.Empty, "peer", [], [], true), "", true, true);
+            Moment heard = (await site.AskAsync(peer, default)).Mirrors[0].Newest!;
+            Assert.Equal(60 + Math.Max(0, seconds), (time.GetUtcNow() - heard.Taken).TotalSeconds);
+        });
+
     private static async Task<int> PurgeAsync(ClusterServices at) =>
         (await at.Context.Store.Trash.PurgeExpiredAsync(pool: "pool")).Count;
 
@@ -108,5 +138,16 @@ public sealed class WrongClockTests
     {
         await _world.CreateAsync("disk", 1);
         return (await at.Context.Store.Trash.TrashOrRemoveAsync(Name("disk"), null, s_week, false, null, default))!;
+    }
+
+    private sealed class AnsweringPeer(Func<SiteState> answer) : IPeerLink
+    {
+        public Task<SiteState> AskAsync(string mirror, CancellationToken cancellation) => Task.FromResult(answer());
+
+        public Task PullAsync(
+            ChangesRequest request,
+            Func<ReadOnlyMemory<byte>, int, Task<bool>> take,
+            CancellationToken cancellation
+        ) => throw new NotSupportedException("this peer only answers questions");
     }
 }

@@ -146,6 +146,7 @@ public sealed class ClusterSimulationTests
     [InlineData("read-only", 94)] // DiskModelTests
     [InlineData("mirrors", 5022)] // none: on slow disks a group's copy lagged, since its steps ran one by one
     [InlineData("mirrors", 40018)] // the same
+    [InlineData("mirrors", 40062)] // WrongClockTests.AStepOfTheTimeDuringAQuestion…
     public void SeedsThatFoundABugPass(string scenario, ulong seed) =>
         Assert.Null(new SimulationRun(seed, Scenario.Load(scenario)).Execute().Failure);
 
