@@ -134,8 +134,9 @@ public static partial class HealthCodes
             and could not mend it. The OSD may stop at any time, and none of its PGs counts as verified.
             """,
             """
-            Do not restart the OSD. Run `storage osd out N`, wait until its data has moved, and make it anew with
-            `storage osd replace N`. If no other OSD can take the data, replace it at once, but one OSD at a time.
+            Do not restart the OSD while it runs. Run `storage osd out N`, wait until its data has moved, and make it
+            anew with `storage osd replace N --device DISK --wipe`. If no other OSD can take the data, replace it at
+            once, but one OSD at a time.
             """
         );
 

@@ -35,8 +35,8 @@ internal static class OsdDiskHealth
             $"{HealthReport.Plural(damaged.Length, "osd")} with damaged files, which the next start needs "
                 + $"({CauseText.Join(damaged.Select(one => one.Osd.ToString()))})",
             [.. damaged.Select(one => $"{one.Osd}{OnHost(one.Osd)}: {one.Faults.Damage}")],
-            "do not restart it. If other OSDs can take its data, move it away ('storage osd out N'). Then make it "
-                + "anew ('storage osd replace N'), one OSD at a time"
+            "do not restart it while it runs. If other OSDs can take its data, move that away ('storage osd out N'). "
+                + "Then make it anew ('storage osd replace N --device DISK --wipe'), one OSD at a time"
         );
         OsdStatistics[] failing =
         [

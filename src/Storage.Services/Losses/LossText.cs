@@ -44,6 +44,8 @@ public static class LossText
                 ? $"the record of bucket {loss.Bucket}"
                 : $"the record {loss.Object} of S3",
             "encryption_header" => $"the encryption header of volume {loss.Volume}",
+            "object_map" when loss.State == "outdated" =>
+                $"the object map of volume {loss.Volume} (nothing to check after 'storage lost repair')",
             "object_map" => $"the object map of volume {loss.Volume} (run 'storage lost repair')",
             "outside_volume" => $"no data of volume {loss.Volume} (run 'storage lost repair')",
             VolumeHeader => loss.Volume.Length > 0
@@ -124,9 +126,10 @@ public static class LossText
                     + $"Check: storage volume snapshot ls {loss.Volume}",
             VolumeHeader => "A volume that is named by its id is in the trash, is kept for clones, or has yet to get "
                 + "its name back. Its snapshots and settings may be older.",
-            VolumeList => $"In pool {loss.Pool}, new volumes get their names back from 'storage lost repair'. Renames, "
-                + "groups and namespaces may be undone, and a restored volume may be in the trash again, where it "
-                + $"expires. Check: storage volume trash ls --pool {loss.Pool}",
+            VolumeList => $"In pool {loss.Pool}, new volumes get their names back from 'storage lost repair', or "
+                + "'recovered-ID' if a name is taken. Renames, groups and namespaces may be undone, and a restored "
+                + $"volume may be in the trash again, where it expires. Check: storage volume ls {loss.Pool}; storage "
+                + $"volume trash ls --pool {loss.Pool}",
             PoolTable => $"The {TableOf(loss.Object)} of pool {loss.Pool} may lack changes. Make those again.",
             _ => null,
         };

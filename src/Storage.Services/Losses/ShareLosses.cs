@@ -19,14 +19,30 @@ internal sealed class ShareLosses(ServiceContext context)
     {
         using var timeout = new CancellationTokenSource(s_patience, context.Time);
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellation);
-        foreach ((VolumeInfo share, Loss[] rows) in await FindSharesAsync(losses, limit.Token, cancellation))
+        foreach ((VolumeInfo share, Loss[] all) in await FindSharesAsync(losses, limit.Token, cancellation))
         {
+            // The forgotten changes may have been of any file, and the files that have those bytes now may be whole.
+            foreach (Loss row in all.Where(row => row.State == "outdated"))
+            {
+                row.FilesNotice =
+                    "changes were forgotten, so files may be missing or older, which no check of the share can tell: "
+                    + "compare it with a backup";
+            }
+
+            Loss[] rows = Array.FindAll(all, row => row.State != "outdated");
             string? gap =
-                share.DataOffset > 0 ? "it is encrypted" : await TryNameAsync(rows, limit.Token, cancellation);
+                rows.Length == 0 ? null
+                : share.DataOffset > 0 ? "it is encrypted"
+                : await TryNameAsync(rows, limit.Token, cancellation);
             foreach (Loss row in rows.Where(row => gap is not null || row.Files.Count == 0))
             {
                 row.FilesNotice = gap is null
-                    ? "no file has these bytes" + (share.Snapshot is null ? ": run 'storage lost repair'" : "")
+                    ? "no file has these bytes"
+                        + (
+                            share.Snapshot is null
+                                ? ": run 'storage lost repair'"
+                                : ": the loss ends with this snapshot"
+                        )
                     : $"not all its files could be named ({gap}): run 'storage share check {row.Volume} --read-data'";
             }
         }

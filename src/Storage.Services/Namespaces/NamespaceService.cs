@@ -40,7 +40,7 @@ public sealed class NamespaceService(ServiceContext context)
             }
 
             await Namespaces.CreateNamespaceAsync(wanted, cancellation);
-            return Describe(new NamespaceUsage(wanted, 0, 0));
+            return await DescribeAsync(wanted, cancellation); // it has volumes already if its record was lost
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.Exists && !request.Exclusive)
         {

@@ -71,6 +71,24 @@ public sealed class LostFileTests
     }
 
     [Fact]
+    public void OutdatedBytesAreNotBlamedOnTheFileThatHasThemNow() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync();
+            var row = new Loss
+            {
+                Kind = "volume",
+                Volume = Team,
+                Offset = _place,
+                Length = Block,
+                State = "outdated",
+            };
+            await new ShareLosses(Services.Context).NameAsync([row], default);
+            Assert.Empty(row.Files);
+            Assert.Contains("files may be missing or older", row.FilesNotice, StringComparison.Ordinal);
+        });
+
+    [Fact]
     public void TheListSaysSoIfItCannotReadAShare() =>
         _world.Run(async () =>
         {
