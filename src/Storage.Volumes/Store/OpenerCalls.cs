@@ -157,9 +157,48 @@ public sealed class OpenerCalls(VolumeStore store)
 
                 await Task.Delay(s_glance, store.Time, cancellation);
             }
+
+            if (asked.Contains(opener) && await WasLeftByDeadProcessAsync(gateways, info, opener, cancellation))
+            {
+                asked.Remove(opener);
+            }
         }
 
         return asked;
+    }
+
+    // Requests go to a gateway's name. So after a restart the new process takes them, and that says nothing of the
+    // process which has made the entry.
+    private async ValueTask<bool> WasLeftByDeadProcessAsync(
+        GatewayWatch gateways,
+        VolumeInfo info,
+        VolumeOpener opener,
+        CancellationToken cancellation
+    )
+    {
+        IReadOnlyList<GatewayLife> lives = await GatewayLife.ListAsync(
+            store.Client,
+            info.PoolId,
+            opener.Gateway,
+            cancellation
+        );
+        if (lives is [var only] && only.Instance == opener.Instance)
+        {
+            return false;
+        }
+
+        GatewayState state;
+        while (
+            (state = await gateways.LookAsync(opener.Gateway, opener.Instance, cancellation)) == GatewayState.Unknown
+        )
+        {
+            await Task.Delay(s_glance, store.Time, cancellation);
+        }
+
+        // A gateway that has closed its last volume shows no sign of life either, but it has taken its entry along.
+        return state == GatewayState.Dead
+            && await store.Headers.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation) is { } now
+            && now.Openers.Contains(opener.Session);
     }
 
     /// <summary>When a gateway that has a volume open last showed that it is alive, by its own clock.</summary>

@@ -85,9 +85,10 @@ public sealed class VolumeCacheTests
         });
 
     [Theory]
-    [InlineData("nbd.0")]
-    [InlineData("nbd.1")]
-    public void AfterADeathWithUnflushedWritesNobodyIsServedUntilTheGuestIsStopped(string next) =>
+    [InlineData("nbd.0", false)]
+    [InlineData("nbd.0", true)]
+    [InlineData("nbd.1", false)]
+    public void AfterADeathWithUnflushedWritesNobodyIsServedUntilTheGuestIsStopped(string next, bool servesOthers) =>
         RunCached(async guest =>
         {
             await WriteAsync(guest, 0, 7);
@@ -98,6 +99,12 @@ public sealed class VolumeCacheTests
             _world.Gate = null;
 
             GatewayWorld.Gateway other = _world.NewGateway(next);
+            if (servesOthers)
+            {
+                await _world.Store.CreateAsync(s_disk with { Name = "other" }, Piece);
+                await other.OpenAsync(s_disk with { Name = "other" });
+            }
+
             VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => other.OpenAsync(s_disk));
             Assert.Contains("--guest-stopped", refusal.Message, StringComparison.Ordinal);
             await _world.Store.Settings.ForgetUnflushedAsync(s_disk);
