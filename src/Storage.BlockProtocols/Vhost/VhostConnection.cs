@@ -38,7 +38,8 @@ internal sealed class VhostConnection : IDisposable
         {
             Kind = ClientKinds.Vhost,
         };
-        _disk = new VirtioDisk(home, export, guest);
+        var sightings = new SightingFile(home.Options, export, home.Options.IdentifyProcess(_socket.PeerProcess));
+        _disk = new VirtioDisk(home, export, guest, sightings);
         _disk.Volume.Changed += TellOfSize;
         _disk.Volume.Changed += RememberShutOut;
         _disk.Failed += Fail;
@@ -46,6 +47,12 @@ internal sealed class VhostConnection : IDisposable
 
     /// <inheritdoc cref="VirtioDisk.Problem"/>
     public string? Problem => _disk.Problem;
+
+    /// <inheritdoc cref="VirtioDisk.LastFailure"/>
+    public string? LastFailure => _disk.LastFailure;
+
+    /// <summary>What was wrong when the connection ended; null until then, or if nothing was.</summary>
+    public string? FinalProblem { get; private set; }
 
     /// <inheritdoc cref="VirtioDisk.TryDrain"/>
     public bool TryDrain() => _disk.TryDrain();
@@ -78,6 +85,7 @@ internal sealed class VhostConnection : IDisposable
         if (!_isClosed)
         {
             _isClosed = true;
+            FinalProblem ??= (Problem ?? LastFailure) is { } last ? $"when its last hypervisor left: {last}" : null;
             _retirement?.Cancel();
             _disk.Dispose();
             _area?.Dispose();
@@ -102,6 +110,7 @@ internal sealed class VhostConnection : IDisposable
             _home.Options.ProtocolViolated(new("vhost-user", $"at the socket {_export.FileName}", failure.Message));
         }
 
+        FinalProblem ??= _isClosed ? null : $"its last hypervisor was disconnected: {failure.Message}";
         _disk.Volume.Warn($"it is disconnected: {(failure is IOException ? failure.Message : failure)}");
         Dispose();
     }
@@ -143,7 +152,6 @@ internal sealed class VhostConnection : IDisposable
                 Reply(message, GuestMemory.MostRegions);
                 break;
             case VhostRequest.GetConfig:
-                _disk.Leftovers.IsHypervisorNew |= _area is null; // QEMU does not ask this when it connects again
                 Reply(message, await ReadConfigAsync(message));
                 break;
             case VhostRequest.GetInflightFd:
@@ -242,6 +250,7 @@ internal sealed class VhostConnection : IDisposable
                 kick.Watch(_home.Loop, () => _disk.Wake(queue));
                 bool hasEventIndex = _features.HasFlag(VirtioFeatures.EventIndex);
                 _disk.ChangeRing(queue, () => queue.Start(kick, hasEventIndex));
+                _disk.Leftovers.OnQueueStarted();
                 TellOfSize();
                 break;
         }
@@ -285,15 +294,20 @@ internal sealed class VhostConnection : IDisposable
         }
     }
 
-    // Only a hypervisor that starts asks this before the volume is open. A refusal keeps it from starting.
+    // Only a hypervisor that starts asks this before the volume is open. A refusal keeps it from starting, and QEMU
+    // tries only four times. So the answer waits for as long as the cluster is away.
     private async Task<byte[]> ReadConfigAsync(VhostMessage message)
     {
         (uint offset, uint length, _) = (message.UInt32At(0), message.UInt32At(4), message.UInt32At(8));
         Require((long)offset + length <= VirtioBlock.ConfigLength, "a disk's configuration has no such bytes");
-        await _disk
-            .Volume.FirstTry.WaitAsync(_home.Options.Patience, _home.Loop.TimeProvider)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
-        _toldSize = _disk.Volume.Size ?? throw new IOException("its volume could not be opened");
+        await _disk.Volume.Decision;
+        if (_area is null && !_disk.Leftovers.IsHypervisorNew) // QEMU does not ask this when it connects again
+        {
+            await _disk.Leftovers.OnHypervisorStartingAsync();
+        }
+
+        _toldSize = _disk.Volume.Size
+            ?? throw new IOException($"its volume could not be opened: {_disk.Volume.Refusal ?? Problem}");
         return [.. message.Body[..12], .. VirtioBlock.ConfigOf(_toldSize.Value).AsSpan((int)offset, (int)length)];
     }
 

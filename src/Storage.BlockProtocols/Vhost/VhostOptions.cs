@@ -13,8 +13,8 @@ public sealed record VhostOptions(string Folder)
     /// </summary>
     public TimeSpan Retry { get; init; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>How long a hypervisor that starts or stops a disk is kept waiting for the volume or for space. It can
-    /// do nothing else meanwhile. Default 30 s.</summary>
+    /// <summary>How long a hypervisor that stops a disk is kept waiting for the volume or for space. It can do
+    /// nothing else meanwhile. Default 30 s.</summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>Connections to one socket at once; one more is closed. Default 256.</summary>
@@ -28,4 +28,10 @@ public sealed record VhostOptions(string Folder)
 
     /// <summary>How often a guest's requests make the gateway look for hypervisors that share the volume.</summary>
     internal TimeSpan LookForOthers { get; init; } = TimeSpan.FromSeconds(5);
+
+    /// <summary>From when on a request, or the opening of a volume, is said to wait.</summary>
+    internal TimeSpan SlowAfter { get; init; } = TimeSpan.FromSeconds(3);
+
+    /// <summary>Tells hypervisors apart by their process ids. Those of a test share one process.</summary>
+    internal Func<int, ulong> IdentifyProcess { get; init; } = SightingFile.IdentifyProcess;
 }

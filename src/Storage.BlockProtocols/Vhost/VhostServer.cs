@@ -19,6 +19,7 @@ public sealed class VhostServer : IVhostSockets, IDisposable
     private readonly PerLoop<VhostLoop> _loops;
     private readonly Dictionary<VhostExport, Listening> _sockets = [];
     private readonly Dictionary<VhostExport, string> _unserved = []; // with the reason; none is in _sockets
+    private readonly Dictionary<VhostExport, string> _finalProblems = []; // until the socket's next connection
     private Action<GatewayPortals?>? _announce;
     private bool _isClosed;
 
@@ -70,7 +71,11 @@ public sealed class VhostServer : IVhostSockets, IDisposable
     {
         List<StrongBox<VhostConnection?>> guests = _sockets.GetValueOrDefault(export)?.Guests ?? [];
         string? problem = guests.Select(guest => guest.Value?.Problem).FirstOrDefault(text => text is not null);
-        return new VhostSocketState(PathOf(export), guests.Count, problem ?? _unserved.GetValueOrDefault(export));
+        return new VhostSocketState(PathOf(export), guests.Count, problem ?? _unserved.GetValueOrDefault(export))
+        {
+            PastProblem = guests.Select(guest => guest.Value?.LastFailure).FirstOrDefault(text => text is not null)
+                ?? _finalProblems.GetValueOrDefault(export),
+        };
     }
 
     /// <inheritdoc/>
@@ -96,7 +101,9 @@ public sealed class VhostServer : IVhostSockets, IDisposable
         if (_sockets.Remove(export, out Listening? socket) || ForgetProblem(export))
         {
             socket?.Listener.Dispose();
+            _finalProblems.Remove(export);
             File.Delete(PathOf(export));
+            File.Delete(SightingFile.PathOf(Folder, export));
         }
     }
 
@@ -188,11 +195,14 @@ public sealed class VhostServer : IVhostSockets, IDisposable
         {
             socket.Dispose();
             _first.Options.Warn($"{PathOf(export)} has {guests.Count} connections, and refuses one more");
+            _finalProblems[export] = $"a hypervisor was refused, because the socket had {guests.Count} connections";
             return;
         }
 
         var guest = new StrongBox<VhostConnection?>();
         guests.Add(guest);
+        _finalProblems.Remove(export);
+        string? problem = null;
         using VolumeHome? home = _first.Core.Loop?.All.Claim(export.Volume);
         try
         {
@@ -203,10 +213,15 @@ public sealed class VhostServer : IVhostSockets, IDisposable
         {
             socket.Dispose();
             _first.Options.Warn($"{PathOf(export)}: {e.Message}");
+            problem = $"its last hypervisor was refused: {e.Message}";
         }
         finally
         {
             guests.Remove(guest);
+            if ((problem ?? guest.Value?.FinalProblem) is { } final && _sockets.ContainsKey(export))
+            {
+                _finalProblems[export] = final;
+            }
         }
 
         Task ServeOn(VhostLoop loop) => loop.ServeAsync(export, socket, connection => guest.Value = connection);

@@ -24,4 +24,9 @@ public interface IVhostSockets
 /// <param name="Path">Where it is.</param>
 /// <param name="Guests">Its connections.</param>
 /// <param name="Problem">Why a guest's requests wait or fail; null if none do.</param>
-public sealed record VhostSocketState(string Path, int Guests, string? Problem);
+public sealed record VhostSocketState(string Path, int Guests, string? Problem)
+{
+    /// <summary>Why a request has failed earlier, or what was wrong with a connection that has ended; null if nothing
+    /// was. A new connection clears the latter.</summary>
+    public string? PastProblem { get; init; }
+}

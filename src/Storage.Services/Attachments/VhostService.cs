@@ -156,7 +156,7 @@ public sealed class VhostService(ServiceContext context)
             Volume = volume ?? $"id:{export.Volume}",
             ReadOnly = export.IsReadOnly,
             Guests = state.Guests,
-            Problem = state.Problem ?? problem,
+            Problem = state.Problem ?? (problem.Length > 0 ? problem : state.PastProblem ?? ""),
         };
     }
 }

@@ -38,6 +38,9 @@ internal sealed class GuestRing(VhostFrontEnd guest, int number) : IDisposable
 
     public ushort UsedIndex => Volatile.Read(ref Word((2 * Page) + 2));
 
+    /// <summary>The answers that the driver has taken.</summary>
+    public ushort Reaped => _seen;
+
     public int HeaderOf(int slot) => _start + (4 * Page) + (slot * (LongestData + (2 * Page)));
 
     public int StatusOf(int slot) => HeaderOf(slot) + Page;
@@ -72,6 +75,9 @@ internal sealed class GuestRing(VhostFrontEnd guest, int number) : IDisposable
         guest.Memory.Slice(_start, 3 * Page).Clear();
         AvailableIndex = Word((2 * Page) + 2) = _seen = _signalled = index;
     }
+
+    /// <summary>Goes on where the driver of a migrated guest stands.</summary>
+    public void ContinueFrom(GuestRing source) => _seen = _signalled = source._seen;
 
     /// <summary>Writes a descriptor of the table at that offset.</summary>
     public void Describe(int table, int index, long offset, long length, int flags, int next)

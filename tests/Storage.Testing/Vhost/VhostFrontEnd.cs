@@ -43,6 +43,9 @@ internal sealed class VhostFrontEnd : IDisposable
     /// <summary>The socket at which the server's own requests arrive.</summary>
     public Socket? FromServer { get; private set; }
 
+    /// <summary>Called before each connection, which the server has taken when <see cref="Connect"/> returns.</summary>
+    public Action? Connecting { get; init; }
+
     public static SafeFileHandle NewEvent() => new(Libc.EventFd(0, Libc.EfdNonblock | Libc.EfdCloexec), true);
 
     public static ulong Pair(long low, long high) => (uint)low | ((ulong)high << 32);
@@ -50,6 +53,7 @@ internal sealed class VhostFrontEnd : IDisposable
     public VhostFrontEnd Connect()
     {
         HangUp();
+        Connecting?.Invoke();
         _socket = new DescriptorSocket(_thread.Loop, Dial(_path));
         Ask(16, [Ask(15, [])[0]]); // all protocol features
         string name = $"\0vhost-test-{Guid.NewGuid()}";
@@ -65,7 +69,8 @@ internal sealed class VhostFrontEnd : IDisposable
 
     /// <summary>Starts all queues. As QEMU after a server's death, it knows only how many requests were answered.
     /// </summary>
-    public VhostFrontEnd Start()
+    /// <param name="queues">Starts only so many.</param>
+    public VhostFrontEnd Start(int queues = int.MaxValue)
     {
         Ask(2, [Features]);
         ulong shape = (uint)Rings.Length | (GuestRing.Size << 16);
@@ -78,7 +83,7 @@ internal sealed class VhostFrontEnd : IDisposable
 
         Ask(32, [_inflight.Value.Length, 0, shape], _inflight.Value.File);
         Ask(5, [1, GuestBase, MemoryBytes, UserBase, 0], MemoryFile);
-        Array.ForEach(Rings, ring => ring.Start());
+        Rings.Take(queues).ToList().ForEach(ring => ring.Start());
         return this;
     }
 
@@ -88,6 +93,16 @@ internal sealed class VhostFrontEnd : IDisposable
         Array.ForEach(Rings, ring => ring.Stop());
         Array.ForEach(Rings, ring => ring.Clear());
         return DropInflightArea();
+    }
+
+    /// <summary>Copies the guest to another hypervisor.</summary>
+    public void MigrateTo(VhostFrontEnd destination)
+    {
+        Memory.CopyTo(destination.Memory);
+        foreach ((GuestRing from, GuestRing to) in Rings.Zip(destination.Rings))
+        {
+            to.ContinueFrom(from);
+        }
     }
 
     /// <summary>What the server keeps in the in-flight area.</summary>

@@ -78,6 +78,37 @@ public sealed class VhostMigrationTests : IDisposable
         Assert.Equal((1, 0, 1), LoseGatewayWithAWrite(older).Connect().Start().Rings[0].Reap());
     }
 
+    [Fact]
+    public void AnIdleGuestKeepsItsDiskThoughItsSourceHasBegunToWriteDuringTheMigration()
+    {
+        VhostFrontEnd source = NewHypervisor().Start();
+        VhostFrontEnd destination = NewHypervisor();
+        Assert.Equal((1, 0, 1), LoseGatewayWithAWrite(source).Connect().Start().Rings[0].Reap());
+        source.MigrateTo(destination);
+        source.HangUp();
+        destination.Connect().Start();
+        _world.AwaitSighting(_export, destination, queues: 2);
+        Assert.Equal((1, 0, 1), LoseGatewayWithAWrite(destination).Connect().Start().Rings[0].Reap());
+    }
+
+    [Fact]
+    public void AnEmptyQueueDoesNotVouchForTheLeftoversOfALaterOne()
+    {
+        VhostFrontEnd source = NewHypervisor().Start();
+        _world.Restart();
+        source.Rings[1].Submit(1, Write, 0, Pattern(4096, 1));
+        VhostFrontEnd destination = Migrate(source).Start();
+        Assert.Equal((1, 0, 1), destination.Rings[1].Reap());
+        Assert.Equal(0, destination.Rings[1].Run(Write, 0, Pattern(4096, 2)));
+
+        // The source's gateway dies once more, between the starts of its two queues.
+        source.Connect().Start(queues: 1);
+        _world.AwaitSighting(_export, source, queues: 1);
+        _world.Restart();
+        Assert.Equal(1, source.Connect().Start().Rings[1].Reap().Status);
+        Assert.Equal(Pattern(4096, 2), destination.Connect().Start().Rings[0].Load(0, 4096));
+    }
+
     private void AssertSuperseded(VhostFrontEnd source, VhostFrontEnd destination)
     {
         Assert.Equal(0, destination.Rings[0].Run(Write, 0, Pattern(4096, 2)));

@@ -110,6 +110,53 @@ public sealed class VhostOperatorTests : IDisposable
         Assert.Equal(1, destination.Start().Rings[0].Reap().Status);
     }
 
+    [Theory]
+    [InlineData(false, 0)]
+    [InlineData(true, 1)]
+    public void AnIdleGuestThatHasStartedAfterARollbackKeepsItsDiskUntilTheNextOne(bool rollsBackAgain, int status)
+    {
+        Disconnect(StartAndWrite());
+        _world.Run(() => RollBackAsync(s_name));
+        VhostFrontEnd guest = _world.Connect(_export);
+        guest.ReadSize();
+        _world.AwaitSighting(_export, guest.Start(), queues: 1);
+        Disconnect(guest);
+        if (rollsBackAgain)
+        {
+            _world.Run(() => RollBackToSnapshotAsync(s_name));
+        }
+
+        guest.DropInflightArea().Rings[0].Submit(1, Write, 0, Pattern(4096, 2)); // after a reset
+        Assert.Equal(status, guest.Connect().Start().Rings[0].Reap().Status);
+    }
+
+    [Fact]
+    public void AnIdleGuestDoesNotRepeatItsFirstWriteOverThatOfAnotherProtocol()
+    {
+        VhostFrontEnd guest = _world.Connect(_export).Start();
+        _world.AwaitSighting(_export, guest, queues: 1);
+        Disconnect(guest);
+        guest.Rings[0].Submit(1, Write, 0, Pattern(4096, 2));
+        _world.Run(async () =>
+        {
+            using VolumeSession other = await _world.Gateway.Core.OpenAsync("disk", new Initiator("nbd", []), default);
+            Assert.Equal(ResultCode.Ok, await other.ZeroAsync(0, 4096));
+        });
+        Assert.Equal(1, guest.Connect().Start().Rings[0].Reap().Status);
+    }
+
+    [Fact]
+    public void AStartThatIsRefusedEndsAtOnceAndLeavesItsReasonUntilTheNextConnection()
+    {
+        _world.Run(async () => await Store.Attacher.AttachAsync(s_name, "elsewhere", isReadOnly: false));
+        VhostFrontEnd guest = _world.Connect(_export);
+        Assert.Throws<IOException>(() => guest.ReadSize());
+        Until(() => _world.StateOf(_export).Guests == 0);
+        Assert.Contains("attached to elsewhere", _world.StateOf(_export).PastProblem);
+        guest.Connect();
+        Assert.Null(_world.StateOf(_export).PastProblem);
+    }
+
     [Fact]
     public void ACommandThatKeepsTheDataShutsNobodyOut()
     {

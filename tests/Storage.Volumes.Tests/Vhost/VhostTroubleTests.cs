@@ -147,6 +147,59 @@ public sealed class VhostTroubleTests : IDisposable
         Assert.Equal(64 << 20, guest.ReadSize());
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task AHypervisorThatStartsWaitsForTheClusterAndTheSocketSaysSo(bool isSilent)
+    {
+        _world.SlowAfter = TimeSpan.FromMilliseconds(isSilent ? 100 : 60_000);
+        _world.Restart(patienceSeconds: 0.001);
+        var silence = new TaskCompletionSource();
+        int failures = 0;
+        _world.Gateway.Client.Gate = (_, _, _) => isSilent ? silence.Task : Task.CompletedTask;
+        _world.Gateway.Client.Fault = (_, _, _) => isSilent || ++failures < 0 ? ResultCode.Ok : ResultCode.IoError;
+        Task<long> size = Task.Run(_world.Connect(_export).ReadSize);
+        Until(() => _world.StateOf(_export).Problem is not null && (isSilent || failures > 10));
+        Assert.StartsWith("its requests wait", _world.StateOf(_export).Problem);
+        _world.Gateway.Client.Fault = null;
+        silence.SetResult();
+        Assert.Equal(64 << 20, await size);
+        Assert.Null(_world.StateOf(_export).Problem);
+    }
+
+    [Fact]
+    public void TheSocketSaysWhyRequestsWaitOrHaveFailed()
+    {
+        _world.SlowAfter = TimeSpan.FromMilliseconds(20);
+        _world.Restart();
+        VhostFrontEnd guest = _world.Connect(_export).Start();
+        GuestRing ring = guest.Rings[0];
+        (_, Action release) = _world.HoldNextWrite();
+        ring.Submit(1, Write, 0, Pattern(4096, 1));
+        Until(() => _world.StateOf(_export).Problem?.Contains("wait for OSDs", StringComparison.Ordinal) == true);
+        release();
+        Assert.Equal((1, 0, 1), ring.Reap());
+        Until(() => _world.StateOf(_export).Problem is null);
+
+        _world.Gateway.Client.Fault = (_, name, _) =>
+            name.Contains("data.", StringComparison.Ordinal) ? ResultCode.IoError : ResultCode.Ok;
+        Assert.Equal(1, ring.Run(Read, 0, new byte[512]));
+        Assert.Contains("(Read: IoError)", _world.StateOf(_export).PastProblem);
+        guest.Reset().Start();
+        Assert.Null(_world.StateOf(_export).PastProblem);
+    }
+
+    [Fact]
+    public void TheSocketSaysThatAGuestsMemoryIsNotSharedAlsoAfterItHasGone()
+    {
+        VhostFrontEnd guest = _world.Connect(_export);
+        guest.Rings[0].Start(); // QEMU tells only of the memory that it can share
+        Assert.Contains("must be shared", _world.StateOf(_export).Problem);
+        guest.HangUp();
+        Until(() => _world.StateOf(_export).Guests == 0);
+        Assert.Contains("must be shared", _world.StateOf(_export).PastProblem);
+    }
+
     [Fact]
     public void AVolumeThatHasFailedIsOpenedAgainUnderTheGuest()
     {

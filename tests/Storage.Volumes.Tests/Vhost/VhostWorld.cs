@@ -12,6 +12,7 @@ internal sealed class VhostWorld : IDisposable
 {
     private readonly string _folder = Directory.CreateTempSubdirectory("vhost").FullName;
     private readonly List<VhostFrontEnd> _guests = [];
+    private ulong _connecting; // stands for the process of the hypervisor that connects
 
     public VhostWorld(IVolumeKeys? keys = null)
     {
@@ -22,6 +23,9 @@ internal sealed class VhostWorld : IDisposable
     public LoopsWorld Gateway { get; }
 
     public VhostServer Server { get; private set; } = null!;
+
+    /// <summary>For the next <see cref="Restart"/>.</summary>
+    public TimeSpan SlowAfter { get; set; } = TimeSpan.FromMinutes(10);
 
     public static bool IsDataWrite(string name, ObjectOperation operation) =>
         operation.IsWrite && name.Contains("data.", StringComparison.Ordinal);
@@ -34,6 +38,8 @@ internal sealed class VhostWorld : IDisposable
             Retry = TimeSpan.FromMilliseconds(10),
             Patience = TimeSpan.FromSeconds(patienceSeconds),
             LookForOthers = TimeSpan.FromMilliseconds(1),
+            SlowAfter = SlowAfter,
+            IdentifyProcess = _ => _connecting,
             Warn = Gateway.Warnings.Enqueue,
         };
         Server = Gateway.Run(() =>
@@ -49,11 +55,19 @@ internal sealed class VhostWorld : IDisposable
     public VhostFrontEnd Connect(VhostExport export, int queues = 1)
     {
         Run(() => Server.AddAsync(export));
-        _guests.Add(new VhostFrontEnd(StateOf(export).Path, queues));
+        ulong process = (ulong)_guests.Count + 1;
+        _guests.Add(new VhostFrontEnd(StateOf(export).Path, queues) { Connecting = () => _connecting = process });
         return _guests[^1].Connect();
     }
 
     public VhostSocketState StateOf(VhostExport export) => Gateway.Run(() => Server.StateOf(export));
+
+    /// <summary>Waits until the server has noted that a guest runs in a hypervisor, with so many queues.</summary>
+    public void AwaitSighting(VhostExport export, VhostFrontEnd hypervisor, int queues)
+    {
+        var file = new SightingFile(new VhostOptions(_folder), export, (ulong)_guests.IndexOf(hypervisor) + 1);
+        LoopsWorld.Until(() => file.Find() is { HadGuest: 1 } sighting && sighting.Queues == queues);
+    }
 
     public double Metric(string name) => Gateway.Metric($"storage_vhost_{name}", Server.WriteMetricsAsync).Single();
 

@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Messaging;
@@ -17,7 +18,7 @@ internal sealed class FollowedVolume(VhostLoop home, VhostExport export, Initiat
     private static readonly TimeSpan s_longestKeyRetry = TimeSpan.FromSeconds(30);
 
     private readonly CancellationTokenSource _closing = new();
-    private readonly TaskCompletionSource _tried = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _decided = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private VolumeSession? _session;
     private string _name = $"id:{export.Volume}";
     private bool _isLeaving; // the session ends after its last request
@@ -51,11 +52,15 @@ internal sealed class FollowedVolume(VhostLoop home, VhostExport export, Initiat
         private set;
     }
 
+    /// <summary>Why the last try to open the volume has failed; null if none has.</summary>
+    public string? Refusal { get; private set; }
+
     /// <summary>The guest has left in good order, so the volume is not kept open for it.</summary>
     public bool HasSaidGoodbye { get; set; }
 
-    /// <summary>Completes when the volume was opened or refused for the first time.</summary>
-    public Task FirstTry => _tried.Task;
+    /// <summary>Completes when the volume was opened for the first time, or refused for a reason that does not pass by
+    /// itself, or when the connection has gone.</summary>
+    public Task Decision => _decided.Task;
 
     public void Open() => Open(TimeSpan.Zero);
 
@@ -96,6 +101,7 @@ internal sealed class FollowedVolume(VhostLoop home, VhostExport export, Initiat
     {
         IsShutOut = true;
         SetProblem($"its requests fail until its hypervisor is started again: {reason}");
+        _decided.TrySetResult();
         Leave();
     }
 
@@ -114,7 +120,7 @@ internal sealed class FollowedVolume(VhostLoop home, VhostExport export, Initiat
         (_isClosed, _isLeaving) = (true, true);
         _closing.Cancel();
         _closing.Dispose();
-        _tried.TrySetResult();
+        _decided.TrySetResult();
         _session?.WasCutOff = !HasSaidGoodbye;
         _session?.HangUp();
     }
@@ -127,20 +133,48 @@ internal sealed class FollowedVolume(VhostLoop home, VhostExport export, Initiat
         while (_session is null && !IsShutOut)
         {
             await Task.Delay(delay, home.Loop.TimeProvider, cancellation);
+            ILoopTimer slow = home.Loop.Schedule(home.Options.SlowAfter, _ => OnSlowOpening(), null);
             try
             {
                 Adopt(await FindAndOpenAsync(cancellation));
+                _decided.TrySetResult();
             }
             catch (Exception e) when (!_isClosed && (e is IOException or TimeoutException || ClusterFailure.Is(e)))
             {
-                SetProblem($"its requests wait: {e.Message}");
+                SetProblem($"its requests wait: {Refusal = e.Message}");
+                if (!MayPass(e))
+                {
+                    _decided.TrySetResult();
+                }
+
                 delay =
                     e is VolumeException { IsKeyFailure: true } && delay > TimeSpan.Zero
                         ? TimeSpan.FromTicks(Math.Min(2 * delay.Ticks, s_longestKeyRetry.Ticks))
                         : home.Options.Retry;
             }
+            finally
+            {
+                slow.Cancel();
+            }
+        }
+    }
 
-            _tried.TrySetResult();
+    // What a cluster that is still coming up can cause. A key command may depend on a server that starts later.
+    private static bool MayPass(Exception failure) =>
+        failure switch
+        {
+            VolumeException { IsKeyFailure: true } key => key.Problem != VolumeProblem.Invalid,
+            VolumeException other => other.Problem is VolumeProblem.Conflict or VolumeProblem.Lost,
+            ObjectOperationException refused => refused.Result
+                is not (ResultCode.NotPermitted or ResultCode.NoSuchPool),
+            _ => failure is TimeoutException or OperationCanceledException,
+        };
+
+    private void OnSlowOpening()
+    {
+        if (Problem is null)
+        {
+            SetProblem("its requests wait: monitors or OSDs do not answer ('storage health --detail' says why)");
         }
     }
 

@@ -12,12 +12,23 @@ namespace Storage.Vhost;
 /// done so since the guest was last seen to run in this one. Nothing runs if the <see cref="GuestMarks"/> say that a
 /// command has taken the volume from the guest. Used on the loop.
 /// </summary>
-internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
+/// <remarks>An idle guest sends no request that would show where it runs, and a reset clears the area. So the record is
+/// also read when the hypervisor starts and when its queues start, and kept in the <see cref="SightingFile"/>.
+/// </remarks>
+internal sealed class LeftoverGuard(
+    VhostLoop home,
+    FollowedVolume volume,
+    IReadOnlyList<VirtQueue> queues,
+    SightingFile sightings
+)
 {
     private TimeSpan _nextLook;
     private ulong _generation; // as in the area, which a reset of the disk clears
     private ulong _lockOwner; // likewise
     private ulong _seenBeforeLeftovers; // a newer request says nothing of who has written while they waited
+    private Sighting? _sightingBeforeLeftovers; // likewise
+    private bool _wantsIdleLook;
+    private bool _isLookingIdle;
     private VolumeSession? _admitted; // its changes need no check, unless they are leftovers
 
     /// <summary>Null after the connection's end, and for a client that keeps no such memory.</summary>
@@ -43,10 +54,43 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
     }
 
     /// <summary>The hypervisor has started during this connection, so no guest can have left it unseen.</summary>
-    public bool IsHypervisorNew { get; set; }
+    public bool IsHypervisorNew { get; private set; }
+
+    /// <summary>The hypervisor is starting, and has no guest yet. If nobody begins to write after this moment, nobody
+    /// has taken a guest over from it.</summary>
+    public async Task OnHypervisorStartingAsync()
+    {
+        IsHypervisorNew = true;
+        if (volume.Session is { IsReadOnly: false } session && await TryReadRecordAsync(session) is { } record)
+        {
+            // The guest that migrates to it may bring writes from before the command.
+            int safeQueues = record.Newest == HypervisorRecord.Command ? 0 : VirtioBlock.MostQueues;
+            sightings.Put(record.Newest, GuestMarks.GenerationOf(session.Info), safeQueues, hadGuest: false);
+        }
+    }
 
     /// <summary>The requests that the rings hold now are leftovers.</summary>
-    public void OnLeftovers() => _seenBeforeLeftovers = Area?.NewestSeen ?? 0;
+    public void OnLeftovers() =>
+        (_seenBeforeLeftovers, _sightingBeforeLeftovers) = (Area?.NewestSeen ?? 0, sightings.Find());
+
+    /// <summary>A queue has started.</summary>
+    public void OnQueueStarted() => _wantsIdleLook = true;
+
+    /// <summary>No request is under way.</summary>
+    public void OnIdle()
+    {
+        if (
+            _wantsIdleLook
+            && !_isLookingIdle
+            && volume.Session is { IsReadOnly: false } session
+            && Area is { } area
+            && !queues.Any(static queue => queue.HasLeftovers)
+        )
+        {
+            (_wantsIdleLook, _isLookingIdle) = (false, true);
+            LookAtIdleGuestAsync(area, session).Watch(WarnOfHeader);
+        }
+    }
 
     /// <summary>The volume was opened, and no request has started in that session.</summary>
     public void OnOpened(VolumeSession session)
@@ -72,8 +116,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
         )
         {
             _nextLook = request.Began + home.Options.LookForOthers;
-            LookAsync(area, session, request.Queue)
-                .Watch(failure => volume.Warn($"its header could not be read: {failure.Message}"));
+            LookAsync(area, session, request.Queue).Watch(WarnOfHeader);
         }
     }
 
@@ -112,8 +155,41 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
         if (Area == area && queue.IsStarted) // otherwise the answer may be from after a migration
         {
             area.NewestSeen = record.Newest;
+            sightings.Put(record.Newest, _generation, VirtioBlock.MostQueues, hadGuest: true);
         }
     }
+
+    // QEMU starts the queues one by one. A later one may still bring leftovers, so the sighting does not cover it.
+    private async Task LookAtIdleGuestAsync(InflightArea area, VolumeSession session)
+    {
+        int served = CountServedQueues();
+        HypervisorRecord? record = await TryReadRecordAsync(session);
+        _isLookingIdle = false;
+        if (record is { Newest: var newest } && Area == area && served > 0 && CountServedQueues() >= served)
+        {
+            int known = sightings.Find() is { } last && IsUnchangedSince(last, newest) ? last.Queues : 0;
+            sightings.Put(newest, _generation, Math.Max(served, known), hadGuest: true);
+        }
+
+        OnIdle();
+
+        int CountServedQueues() => queues.TakeWhile(static queue => queue.IsServed).Count();
+    }
+
+    private async Task<HypervisorRecord?> TryReadRecordAsync(VolumeSession session)
+    {
+        try
+        {
+            return await HypervisorRecord.ReadAsync(home.Core.Store.Client, session.Info);
+        }
+        catch (Exception e) when (ClusterFailure.Is(e))
+        {
+            WarnOfHeader(e);
+            return null;
+        }
+    }
+
+    private void WarnOfHeader(Exception failure) => volume.Warn($"its header could not be read: {failure.Message}");
 
     // With the lock kept from the look until the change has ended, a later hypervisor's writes come after this one.
     private ValueTask<ResultCode> RunUnderLockAsync(VirtioRequest change, InflightArea area) =>
@@ -126,7 +202,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
         if (change.IsLeftover)
         {
             HypervisorRecord record = await HypervisorRecord.ReadAsync(home.Core.Store.Client, session.Info);
-            if (!session.HasHungUp && IsSuperseded(area, record))
+            if (!session.HasHungUp && IsSuperseded(area, record, change.Queue))
             {
                 volume.ShutOut("another hypervisor or client has begun to write while its writes had no answer");
             }
@@ -149,6 +225,7 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
 
             area.HasArrived = true;
             area.NewestSeen = area.Hypervisor; // an earlier writer may come back under its old number
+            sightings.Put(area.Hypervisor, _generation, VirtioBlock.MostQueues, hadGuest: true);
         }
 
         area.LockOwner = _lockOwner = session.LockOwner;
@@ -156,12 +233,30 @@ internal sealed class LeftoverGuard(VhostLoop home, FollowedVolume volume)
         return await change.ChangeVolume();
     }
 
-    // An old hypervisor that no gateway has served is a destination, or has been one and has passed the guest on.
-    private bool IsSuperseded(InflightArea area, HypervisorRecord record) =>
-        record.Newest != area.Hypervisor
-        && (
-            !area.HasArrived && _seenBeforeLeftovers == 0
-                ? record.Newest == HypervisorRecord.Command || (record.HasHadHeir && !IsHypervisorNew)
-                : record.Newest != _seenBeforeLeftovers
-        );
+    private bool IsSuperseded(InflightArea area, HypervisorRecord record, VirtQueue queue)
+    {
+        if (record.Newest == area.Hypervisor)
+        {
+            return false;
+        }
+
+        if (area.HasArrived || _seenBeforeLeftovers != 0)
+        {
+            return record.Newest != _seenBeforeLeftovers;
+        }
+
+        Sighting? last = queue.Number < _sightingBeforeLeftovers?.Queues ? _sightingBeforeLeftovers : null;
+        if (last is { } sighting && IsUnchangedSince(sighting, record.Newest))
+        {
+            return false;
+        }
+
+        // An old hypervisor in which no guest was seen is a destination, or has been one and has passed the guest on.
+        return record.Newest == HypervisorRecord.Command
+            || (!IsHypervisorNew && (record.HasHadHeir || last is { HadGuest: not 0 }));
+    }
+
+    // All commands have the same number, so only the generation tells two of them apart.
+    private bool IsUnchangedSince(Sighting sighting, ulong newest) =>
+        (sighting.Newest, sighting.Generation) == (newest, _generation);
 }

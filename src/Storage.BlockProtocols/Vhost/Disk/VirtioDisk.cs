@@ -21,6 +21,7 @@ internal sealed class VirtioDisk : IDisposable
     private readonly Queue<VirtQueue> _line = [];
     private readonly List<VirtQueue> _answered = [];
     private readonly Stack<VirtioRequest> _spare = [];
+    private readonly DiskTrouble _trouble;
     private ConnectionMemory _memory;
     private ILoopTimer? _retry;
     private (VirtQueue Queue, TaskCompletionSource Idle)? _stop;
@@ -29,7 +30,7 @@ internal sealed class VirtioDisk : IDisposable
     private bool _givesUp; // the hypervisor has waited too long for a queue to stop
     private bool _isClosed;
 
-    public VirtioDisk(VhostLoop home, VhostExport export, Initiator guest)
+    public VirtioDisk(VhostLoop home, VhostExport export, Initiator guest, SightingFile sightings)
     {
         (_home, IsReadOnly) = (home, export.IsReadOnly);
         Serial = Encoding.ASCII.GetBytes(DiskSerial.Of(export.Volume.ToString(), export.SnapshotId));
@@ -38,7 +39,8 @@ internal sealed class VirtioDisk : IDisposable
         Volume.Opened += OnOpened;
         Volume.Changed += Schedule;
         Volume.Failed += AbandonRequests;
-        Leftovers = new LeftoverGuard(home, Volume);
+        Leftovers = new LeftoverGuard(home, Volume, _queues, sightings);
+        _trouble = new DiskTrouble(home, _queues);
         Volume.Opened += Leftovers.OnOpened;
     }
 
@@ -62,7 +64,11 @@ internal sealed class VirtioDisk : IDisposable
     public IReadOnlyList<VirtQueue> Queues => _queues;
 
     /// <summary>Why requests wait or fail; null if none do. Any thread may ask.</summary>
-    public string? Problem => Volume.Problem ?? (_retry is null ? null : "its writes wait for space");
+    public string? Problem =>
+        _trouble.Breakage ?? Volume.Problem ?? (_retry is null ? _trouble.Stall : "its writes wait for space");
+
+    /// <inheritdoc cref="DiskTrouble.LastFailure"/>
+    public string? LastFailure => _trouble.LastFailure;
 
     /// <summary>Ending it now would cut requests off.</summary>
     public bool IsBusy => _active > 0;
@@ -120,6 +126,7 @@ internal sealed class VirtioDisk : IDisposable
         await _stop.Value.Idle.Task;
         patience.Cancel();
         queue.Stop();
+        _trouble.OnStopped(queue);
         _stop = null;
         if (!_isClosed && !_queues.Exists(other => other.IsStarted))
         {
@@ -161,6 +168,10 @@ internal sealed class VirtioDisk : IDisposable
         else
         {
             Volume.CheckFence();
+            if (result is not (ResultCode.NoSpace or ResultCode.NotSupported) && !_isClosed)
+            {
+                _trouble.OnFailed(request, result);
+            }
         }
 
         if (!_isClosed)
@@ -194,6 +205,7 @@ internal sealed class VirtioDisk : IDisposable
         Memory.Dispose();
         _memory.Close();
         _retry?.Cancel();
+        _trouble.Dispose();
         _stop?.Idle.TrySetResult();
         Volume.Dispose();
         Schedule();
@@ -259,6 +271,11 @@ internal sealed class VirtioDisk : IDisposable
         if (_active == 0)
         {
             Volume.OnIdle();
+            Leftovers.OnIdle();
+        }
+        else if (!_isClosed)
+        {
+            _trouble.Watch();
         }
     }
 
@@ -357,7 +374,9 @@ internal sealed class VirtioDisk : IDisposable
     {
         queue.Break();
         _home.BrokenRings++;
-        Volume.Warn($"queue {queue.Number} is not served until the guest resets the disk, because {reason}");
+        string problem = $"queue {queue.Number} is not served until the guest resets the disk, because {reason}";
+        _trouble.OnBroken(queue, problem);
+        Volume.Warn(problem);
         Schedule();
     }
 }

@@ -48,7 +48,10 @@ internal sealed unsafe class SplitRing
         _used = (ushort*)memory.FindRing(addresses.Used, 6 + (8 * size), 4);
         if (_descriptors is null || _available is null || _used is null)
         {
-            throw new BrokenRingException("its ring is not aligned, or lies outside of the shared memory");
+            throw new BrokenRingException(
+                "its ring is not aligned, or lies outside of the shared memory. All of the guest's memory must be "
+                    + "shared: 'storage volume attach-line --vhost' names the options for that"
+            );
         }
     }
 

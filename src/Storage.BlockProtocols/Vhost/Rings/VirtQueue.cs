@@ -39,6 +39,9 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
 
     public bool IsStarted => _kick is not null;
 
+    /// <summary>It has started, and is neither broken nor stopping.</summary>
+    public bool IsServed => _ring is not null && _leftToTake is null;
+
     /// <summary>It stands in its disk's line of queues that may have requests.</summary>
     public bool IsInLine { get; set; }
 
@@ -48,6 +51,13 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
     public bool IsIdle => Active + _repeated.Count + _postponed.Count == 0 && _leftToTake is not > 0;
 
     public bool HasPostponed => _postponed.Count > 0;
+
+    /// <summary>The number of answers that the guest has been given; it wraps around.</summary>
+    public ushort Answered => _used;
+
+    /// <summary>Some <see cref="IsLeftover"/> request has no answer yet. They are always the oldest ones.</summary>
+    public bool HasLeftovers =>
+        _leftovers > 0 || (_inFlight.TryPeek(out ushort oldest) && _requests[oldest].IsLeftover);
 
     public bool HasAnswersToTell => _used != _notified;
 
@@ -213,7 +223,7 @@ internal sealed class VirtQueue(int number, GuestMemory memory) : IDisposable
         Interrupt();
         Break();
         _kick?.Dispose();
-        _kick = null;
+        (_kick, _leftovers) = (null, 0);
     }
 
     public void Dispose()
