@@ -264,6 +264,12 @@ public sealed class GatewayCore : IVolumeProvider
                     "there is no default export; name a volume, such as NAME, POOL/NAME or NAME@SNAPSHOT"
                 );
         Principal who = initiator.Principal;
+        if (_rights.Map is null)
+        {
+            // The gateway has started before the monitors. Without a map, every identity would be refused.
+            await Store.Client.WaitForMapAsync(Epoch.None, cancellation);
+        }
+
         Volume? volume = _rights.MayLookUp(who, parsed)
             ? await Store.OpenAsync(parsed, lockHolder, cancellation)
             : null;

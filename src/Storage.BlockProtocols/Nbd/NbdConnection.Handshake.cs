@@ -196,9 +196,18 @@ internal sealed partial class NbdConnection
 
         async void Resume(Task task)
         {
+            TimeSpan began = _server.Loop.Now;
+            _isAnswering = true;
             try
             {
-                await task;
+                try
+                {
+                    await task;
+                }
+                finally
+                {
+                    OnAnswered(_server.Loop.Now - began);
+                }
             }
             catch (OperationCanceledException)
             {
@@ -233,7 +242,7 @@ internal sealed partial class NbdConnection
     private async Task ServeExportNameAsync(string name)
     {
         // This old option has no way to say no but to hang up.
-        VolumeSession session = await _server.Volumes.OpenAsync(name, Initiator, _gone.Token);
+        VolumeSession session = await _server.Volumes.OpenAsync(name, await IdentifyAsync(), _gone.Token);
         if (_closed)
         {
             session.Dispose();
@@ -279,7 +288,7 @@ internal sealed partial class NbdConnection
         IReadOnlyList<string> names;
         try
         {
-            names = await _server.Volumes.ListAsync(Initiator, _gone.Token);
+            names = await _server.Volumes.ListAsync(await IdentifyAsync(), _gone.Token);
         }
         catch (Exception exception) when (exception is IOException or MalformedDataException)
         {
@@ -334,8 +343,9 @@ internal sealed partial class NbdConnection
         VolumeDescription volume;
         try
         {
-            session = option == NbdOption.Go ? await _server.Volumes.OpenAsync(name, Initiator, _gone.Token) : null;
-            volume = session?.Describe() ?? await _server.Volumes.InspectAsync(name, Initiator, _gone.Token);
+            Initiator client = await IdentifyAsync();
+            session = option == NbdOption.Go ? await _server.Volumes.OpenAsync(name, client, _gone.Token) : null;
+            volume = session?.Describe() ?? await _server.Volumes.InspectAsync(name, client, _gone.Token);
         }
         catch (VolumeException exception)
             when (exception.Problem is not (VolumeProblem.InUse or VolumeProblem.Interrupted))
@@ -429,7 +439,7 @@ internal sealed partial class NbdConnection
         VolumeInfo volume;
         try
         {
-            volume = (await _server.Volumes.InspectAsync(name, Initiator, _gone.Token)).Info;
+            volume = (await _server.Volumes.InspectAsync(name, await IdentifyAsync(), _gone.Token)).Info;
         }
         catch (VolumeException exception)
         {

@@ -9,6 +9,8 @@ namespace Storage.Nbd;
 // STARTTLS, and who the client is.
 internal sealed partial class NbdConnection
 {
+    private static readonly TimeSpan s_mapPoll = TimeSpan.FromMilliseconds(200);
+
     private Principal? _principal; // null without TLS
 
     private NbdGuard? Guard => _server.Options.Guard;
@@ -23,6 +25,22 @@ internal sealed partial class NbdConnection
     }
 
     private bool NeedsTls => _principal is null && !_isLocal && Guard is { AllowsPlain: false };
+
+    // The map says whose a pre-shared key is, and a gateway that has started before the monitors has no map yet.
+    private async ValueTask<Initiator> IdentifyAsync()
+    {
+        if (_principal == Principal.Stranger && _socket is TlsStream { SharedKeyName: not null } stream)
+        {
+            while (!Guard!.HasMap)
+            {
+                await Task.Delay(s_mapPoll, _server.Loop.TimeProvider, _gone.Token);
+            }
+
+            _principal = _closed ? _principal : Guard.Recognize(stream);
+        }
+
+        return Initiator;
+    }
 
     private void StartTls(uint length)
     {

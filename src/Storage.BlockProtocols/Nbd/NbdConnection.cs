@@ -26,6 +26,7 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
     private bool _closed;
     private bool _saidGoodbye;
     private bool _reconnects;
+    private bool _isAnswering; // the handshake waits for the gateway, and not for the client
 
     /// <param name="server">Its owner.</param>
     /// <param name="isLocal">It came through a Unix socket, which only the listener knows for sure: a TCP peer that
@@ -55,7 +56,7 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
     /// <summary>The client has not chosen an export yet.</summary>
     public bool IsShakingHands => _phase is Phase.ClientFlags or Phase.Options;
 
-    /// <summary>When the client came, by the loop's clock.</summary>
+    /// <summary>When the client came, by the loop's clock, plus its long waits for the cluster.</summary>
     public TimeSpan AcceptedAt { get; private set; }
 
     /// <summary>Whether it may make room for a newer connection: the client has been greeted, and has no
@@ -184,9 +185,39 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
     private void LimitHandshake(TimeSpan spent) =>
         _deadline = _server.Loop.Schedule(
             spent < _server.Options.HandshakeTimeout ? _server.Options.HandshakeTimeout - spent : TimeSpan.Zero,
-            static c => ((NbdConnection)c!).Fail("the handshake took too long"),
+            static c => ((NbdConnection)c!).FailIfOverdue(),
             this
         );
+
+    private void FailIfOverdue()
+    {
+        if (!_isAnswering)
+        {
+            Fail("the handshake took too long");
+        }
+    }
+
+    // Short answers count, or a client could stay for ever by asking one question after the other.
+    private void OnAnswered(TimeSpan took)
+    {
+        _isAnswering = false;
+        if (_closed || !IsShakingHands)
+        {
+            return;
+        }
+
+        TimeSpan limit = _server.Options.HandshakeTimeout;
+        AcceptedAt += took > limit / 10 ? took : TimeSpan.Zero;
+        _deadline?.Cancel();
+        if (_server.Loop.Now - AcceptedAt < limit)
+        {
+            LimitHandshake(_server.Loop.Now - AcceptedAt);
+        }
+        else
+        {
+            FailIfOverdue();
+        }
+    }
 
     // Requests of a failed volume may never end, so the memory that they count for is given back at once. Their
     // buffers stay theirs: an operation that is under way may still read them.

@@ -32,6 +32,8 @@ public sealed class NbdGuard(IdentityFolder identity, Func<ClusterMap?> map) : I
         }
     }
 
+    internal bool HasMap => map() is not null;
+
     /// <summary>Makes a guard with the same rules, for another loop.</summary>
     public NbdGuard Copy() => new(identity, map) { AllowsPlain = AllowsPlain, SharedKeys = SharedKeys };
 

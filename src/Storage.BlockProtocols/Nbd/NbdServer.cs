@@ -33,7 +33,8 @@ public sealed record NbdOptions
     /// <summary>Asks clients who they are; null, the default, gives everybody everything in plain text.</summary>
     public NbdGuard? Guard { get; init; }
 
-    /// <summary>How long a client may take for the handshake. Default 30 s.</summary>
+    /// <summary>How long a client may take for the handshake. A long wait for the cluster does not count, because a
+    /// hypervisor that loses the connection does not start its guest. Default 30 s.</summary>
     public TimeSpan HandshakeTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>How long a client may stand still in the middle of a request while others wait for the memory that it

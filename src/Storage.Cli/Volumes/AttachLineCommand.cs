@@ -120,7 +120,7 @@ internal static class AttachLineCommand
         return new AttachLineRequest
         {
             IsVhost = isVhost,
-            Qemu = isVhost && !isForLibvirt ? QemuRelease.FindInstalled() : null,
+            Qemu = isForLibvirt ? null : QemuRelease.FindInstalled(),
             IsForLibvirt = isForLibvirt,
             Libvirt = (isForLibvirt, run.Get(s_release)) switch
             {

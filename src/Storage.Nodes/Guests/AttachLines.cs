@@ -42,7 +42,7 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
             return line;
         }
 
-        return WithArguments(line, disk.ToQemuArguments());
+        return WithArguments(line, disk.ToQemuArguments(request.Qemu));
     }
 
     /// <summary>Has this machine's gateway make a vhost-user socket, and writes a disk that uses it.</summary>

@@ -16,6 +16,9 @@ public sealed record GuestDisk(string Export, string Serial)
     private static readonly Version s_tlsHostname = new(8, 2);
     private static readonly Version s_reconnect = new(9, 2);
 
+    // The first release of QEMU with open-timeout.
+    private static readonly Version s_openTimeout = new(7, 0);
+
     /// <summary>The gateway's TCP address, unless <see cref="Socket"/> is set.</summary>
     public NodeAddress Gateway { get; init; }
 
@@ -35,7 +38,7 @@ public sealed record GuestDisk(string Export, string Serial)
     /// <summary>libvirt's name of the device: <c>vd…</c> for virtio-blk, <c>sd…</c> for SCSI.</summary>
     public string Target { get; init; } = "vda";
 
-    /// <summary>How long requests wait for the gateway; whole seconds count.</summary>
+    /// <summary>How long requests, and a QEMU that starts, wait for the gateway; whole seconds count.</summary>
     public TimeSpan ReconnectDelay { get; init; } = TimeSpan.FromMinutes(5);
 
     internal bool IsScsi => Target.StartsWith("sd", StringComparison.Ordinal);
@@ -46,7 +49,8 @@ public sealed record GuestDisk(string Export, string Serial)
     public static string SerialOf(string uuid, ulong snapshotId) => DiskSerial.Of(uuid, snapshotId);
 
     /// <summary>QEMU's arguments, not quoted for a shell. Their ids differ from those of any other disk.</summary>
-    public IReadOnlyList<string> ToQemuArguments()
+    /// <param name="qemu">The release that has to accept them; null for a recent one.</param>
+    public IReadOnlyList<string> ToQemuArguments(Version? qemu = null)
     {
         List<string> arguments = [];
         string server = Socket is null
@@ -67,6 +71,7 @@ public sealed record GuestDisk(string Export, string Serial)
             $"driver=raw,node-name=disk-{Serial},{(IsReadOnly ? "read-only=on" : "discard=unmap")},file.driver=nbd,"
                 + $"file.server.type={server},file.export={Value(Export)}{tls},"
                 + Invariant($"file.reconnect-delay={DelaySeconds}")
+                + (qemu is null || qemu >= s_openTimeout ? Invariant($",file.open-timeout={DelaySeconds}") : "")
         );
         if (IsScsi)
         {

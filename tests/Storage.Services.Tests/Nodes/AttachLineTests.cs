@@ -103,11 +103,12 @@ public sealed class AttachLineTests
                 + $"-blockdev driver=raw,node-name=disk-{Serial},discard=unmap,file.driver=nbd,file.server.type=inet,"
                 + "file.server.host=10.0.0.14,file.server.port=10809,file.server.keep-alive=on,"
                 + $"file.export=vms/acme/disk,file.tls-creds=tls-{Serial},file.tls-hostname=gateway.example,"
-                + "file.reconnect-delay=300 "
+                + "file.reconnect-delay=300,file.open-timeout=300 "
                 + $"-device virtio-blk-pci,drive=disk-{Serial},serial={Serial},werror=stop,rerror=stop",
             line.Text
         );
         Assert.Equal(line.Text.Split(' '), line.Arguments);
+        Assert.DoesNotContain("open-timeout", Write(new() { Qemu = new(6, 2) }).Text, StringComparison.Ordinal);
     }
 
     [Fact]

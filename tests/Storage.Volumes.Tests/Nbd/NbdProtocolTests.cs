@@ -34,6 +34,29 @@ public sealed class NbdProtocolTests : IDisposable
 
     public void Dispose() => _server.Dispose();
 
+    [Fact]
+    public void AHandshakeOutlastsItsTimeLimitOnlyWhileItWaitsForTheCluster()
+    {
+        using var server = new NbdServerFixture(new NbdOptions { HandshakeTimeout = TimeSpan.FromSeconds(1) });
+        (TaskCompletionSource asked, TaskCompletionSource silence) = (new(), new());
+        server.Client.Gate = (_, _, _) =>
+        {
+            asked.TrySetResult();
+            return silence.Task;
+        };
+        using NbdPeer guest = server.Connect();
+        guest.Send(NbdPeer.Option(6, NbdPeer.Named("disk", 0, 0))); // NBD_OPT_INFO
+        Assert.True(SpinWait.SpinUntil(() => asked.Task.IsCompleted, 30_000));
+
+        // A later client that says nothing shows that the time is up.
+        using NbdPeer idle = server.Connect();
+        Assert.True(idle.IsClosed());
+        silence.SetResult();
+        guest.Receive(20 + 12 + 20 + 14 + 20);
+        Assert.Equal(1u, guest.Ask(6, NbdPeer.Named("disk", 0, 0))[^1].Type);
+        Assert.True(guest.IsClosed());
+    }
+
     [Theory]
     [InlineData("disk", 99, 0, 0UL, 1U, Invalid)]
     [InlineData("disk", Read, 32, 0UL, 1U, Invalid)]
