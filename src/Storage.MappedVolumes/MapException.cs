@@ -35,4 +35,7 @@ public sealed class MapException(MapProblem problem, string message) : IOExcepti
 {
     /// <summary>The kind of the reason.</summary>
     public MapProblem Problem => problem;
+
+    /// <summary>A map's server has run, but has not begun to serve in time, as when its pool is still down.</summary>
+    internal bool IsSlow { get; init; }
 }

@@ -226,11 +226,12 @@ public sealed class VolumeMapper
 
     /// <summary>Maps the persistent volumes, and starts the servers that other maps have lost. A machine calls this at
     /// boot, and a container at each start. One failure does not stop the other maps.</summary>
-    /// <param name="patience">How long to try again while a cluster does not answer.</param>
+    /// <param name="patience">How long to try again while a cluster does not answer; <see cref="TimeSpan.MaxValue"/>
+    /// for ever.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>A message for each map that has failed.</returns>
     public Task<IReadOnlyList<string>> RestoreAsync(TimeSpan patience, CancellationToken cancellation) =>
-        RestoreEachAsync(AllRecords(), RestoreOneAsync, patience, cancellation);
+        BootRestore.RunAsync(AllRecords(), RestoreOneAsync, patience, cancellation);
 
     /// <summary>Unmounts and unmaps all volumes for a shutdown, by force where a device stays in use. Persistent maps
     /// stay persistent.</summary>
@@ -261,32 +262,6 @@ public sealed class VolumeMapper
         {
             throw new MapException(MapProblem.Invalid, "only root may map volumes or list the maps: use sudo.");
         }
-    }
-
-    internal static Task<IReadOnlyList<string>> RestoreEachAsync(
-        IEnumerable<MapRecord> records,
-        Func<MapRecord, CancellationToken, Task> restore,
-        TimeSpan patience,
-        CancellationToken cancellation
-    )
-    {
-        long began = Stopwatch.GetTimestamp();
-        return ForEachAsync(records, async record =>
-        {
-            while (true)
-            {
-                try
-                {
-                    await restore(record, cancellation);
-                    return;
-                }
-                catch (MapException e)
-                    when (e.Problem == MapProblem.Unreachable && Stopwatch.GetElapsedTime(began) < patience)
-                {
-                    await Task.Delay(10 * s_poll, cancellation);
-                }
-            }
-        });
     }
 
     internal static async Task<IReadOnlyList<string>> ForEachAsync(
@@ -342,7 +317,11 @@ public sealed class VolumeMapper
         }
         else if (_registry.ListPersistent().Find(persistent => persistent.Key == record.Key) is { } persistent)
         {
-            if (!persistent.Matches(await FindAsync(persistent.ClusterFolder, persistent.Identifier, cancellation)))
+            VolumeInfo info = await BootRestore.LookUpAsync(
+                limit => FindAsync(persistent.ClusterFolder, persistent.Identifier, limit),
+                cancellation
+            );
+            if (!persistent.Matches(info))
             {
                 throw new MapException(MapProblem.Failed, "the snapshot was replaced by another one of that name");
             }

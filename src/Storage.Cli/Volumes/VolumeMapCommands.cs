@@ -142,21 +142,7 @@ internal static class VolumeMapCommands
         StorageCommand.Group(
             "mapper",
             "What this machine runs for its mapped volumes: at boot, at shutdown, and for each device.",
-            new Verb(
-                "start",
-                "Restores the persistent maps and mounts, and starts the servers that others have lost.",
-                "storage mapper start"
-            ).Does(
-                async (_, cancellation) =>
-                    Report([
-                        .. (
-                            await Task.WhenAll(
-                                Mapper.RestoreAsync(s_clusterAtBoot, cancellation),
-                                ShareMountCommands.Mounter.RestoreAsync(s_clusterAtBoot, cancellation)
-                            )
-                        ).SelectMany(failures => failures),
-                    ])
-            ),
+            Start(),
             new Verb(
                 "stop",
                 "Unmounts all shares and unmaps all volumes, by force if need be. What is persistent stays so.",
@@ -171,6 +157,42 @@ internal static class VolumeMapCommands
             Run(),
             Serve()
         );
+
+    private static Verb Start()
+    {
+        var wait = new Option<bool>("--wait")
+        {
+            Description = "Wait for the cluster for as long as it takes. Default: three minutes.",
+        };
+        return new Verb(
+            "start",
+            "Restores the persistent maps and mounts, and starts the servers that others have lost.",
+            "storage mapper start"
+        )
+        {
+            wait,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                TimeSpan patience = run.Get(wait) ? TimeSpan.MaxValue : s_clusterAtBoot;
+                long began = TimeProvider.System.GetTimestamp();
+                IReadOnlyList<string>[] failures = await Task.WhenAll(
+                    Mapper.RestoreAsync(patience, cancellation),
+                    ShareMountCommands.Mounter.RestoreAsync(patience, cancellation)
+                );
+                if (
+                    failures.Any(some => some.Count > 0)
+                    && TimeProvider.System.GetElapsedTime(began) >= patience
+                    && BootRestore.TryContinueLater(new MapperOptions(), "mapper", "start", wait.Name) is { } unit
+                )
+                {
+                    ServiceCalls.Warn($"{unit} goes on waiting for the cluster");
+                }
+
+                Report([.. failures.SelectMany(some => some)]);
+            }
+        );
+    }
 
     private static Verb Run()
     {

@@ -135,7 +135,7 @@ public sealed class ShareMounter
     /// <param name="cancellation">Gives up.</param>
     /// <returns>A message for each mount that has failed.</returns>
     public Task<IReadOnlyList<string>> RestoreAsync(TimeSpan patience, CancellationToken cancellation) =>
-        VolumeMapper.RestoreEachAsync(AllRecords(), RestoreOneAsync, patience, cancellation);
+        BootRestore.RunAsync(AllRecords(), RestoreOneAsync, patience, cancellation);
 
     /// <summary>Unmounts all shares for a shutdown, by force if need be. Persistent ones stay persistent.</summary>
     /// <returns>A message for each mount that has failed.</returns>
@@ -381,7 +381,10 @@ public sealed class ShareMounter
         else if (_registry.ListPersistentMounts().Find(one => one.Key == record.Key) is { } persistent)
         {
             RequireKernel();
-            await FindAsync(persistent.ClusterFolder, persistent.Identifier, persistent.ReadOnly, cancellation);
+            await BootRestore.LookUpAsync(
+                limit => FindAsync(persistent.ClusterFolder, persistent.Identifier, persistent.ReadOnly, limit),
+                cancellation
+            );
             await EnsureAsync(persistent, cancellation);
         }
     }

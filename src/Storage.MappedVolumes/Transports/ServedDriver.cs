@@ -75,7 +75,10 @@ internal sealed class ServedDriver(ILocalKernel kernel, IServerLauncher launcher
                     MapProblem.Failed,
                     $"the server of volume {map.Record.Volume} does not start: "
                         + (status.Trouble ?? launcher.LastWords(map))
-                );
+                )
+                {
+                    IsSlow = server.IsRunning,
+                };
             }
 
             await Task.Delay(s_poll, cancellation);
