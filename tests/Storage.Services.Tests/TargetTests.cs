@@ -539,6 +539,58 @@ public sealed class TargetTests
         );
     }
 
+    [Fact]
+    public void AHostsNewSecretsComeWithAdvice() =>
+        Run(async () =>
+        {
+            Assert.Null(await AdviceAsync(_ => { }));
+            Assert.EndsWith("for good if it has to reconnect", await AdviceAsync(request => request.Mutual = true));
+            Assert.Null(await AdviceAsync(request => request.Mutual = true));
+            Assert.EndsWith("waits", await AdviceAsync(request => request.Secret = NewKey()));
+            Assert.EndsWith("reconnect", await AdviceAsync(request => request.TargetSecret = NewKey()));
+            Assert.EndsWith(
+                "waits",
+                await AdviceAsync(request => (request.Secret, request.TargetSecret) = (NewKey(), NewKey()))
+            );
+
+            static string NewKey() => Security.Nvme.DhChapKey.Generate().Text;
+
+            async Task<string?> AdviceAsync(Action<AddTargetRequest> edit) =>
+                (await AddAsync(Disk, Nqn, edit + (request => request.Protocol = "nvme"))).Warnings.SingleOrDefault(
+                    text => text.Contains("new secrets", StringComparison.Ordinal)
+                );
+        });
+
+    [Fact]
+    public void TheScriptForBootTriesEachPathUntilItIsConnected()
+    {
+        var target = new Target("nqn.2026-01.x:y", TargetProtocol.Nvme, Guid.Empty, new("p", "v"), 512, false, []);
+        TargetPortal[] portals =
+        [
+            new(1, "g", System.Net.IPAddress.Loopback, 1, true),
+            new(2, "h", System.Net.IPAddress.Loopback, 2, true),
+        ];
+        HostCommands boot = new ConnectCommands(target, new(Nqn), portals)
+            .All()
+            .Single(one => one.System == "linux-boot");
+
+        // The first gateway answers at the third try, and the second one's path exists.
+        string script = """
+            exec 3>&1
+            modprobe() { :; }
+            sleep() { tries=x$tries; }
+            nvme() {
+                if [ "$7" = 2 ]; then echo already connected; return 1; fi
+                [ "$tries" = xx ] && echo connected >&3 || { echo refused; return 1; }
+            }
+
+            """;
+        var start = new ProcessStartInfo("sh", ["-c", script + string.Join('\n', boot.Lines)]);
+        start.RedirectStandardOutput = true;
+        using var shell = Process.Start(start)!;
+        Assert.Equal("refused\nrefused\nconnected\n", shell.StandardOutput.ReadToEnd());
+    }
+
     private void Run(Func<Task> test) =>
         _world.Run(async () =>
         {

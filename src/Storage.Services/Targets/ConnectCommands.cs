@@ -61,7 +61,7 @@ internal sealed class ConnectCommands(Target target, TargetHost host, IReadOnlyL
     /// <summary>The lines for each kind of host that has a driver for the protocol.</summary>
     public HostCommands[] All() =>
         target.Protocol == TargetProtocol.Nvme
-            ? [Of("linux", NvmeCli()), Of("esxi", EsxiNvme())]
+            ? [Of("linux", NvmeCli()), Of("esxi", EsxiNvme()), Of("linux-boot", NvmeAtBoot())]
             :
             [
                 Of("linux", OpenIscsi()),
@@ -100,6 +100,19 @@ internal sealed class ConnectCommands(Target target, TargetHost host, IReadOnlyL
         }
     }
 
+    // Linux tries again for ever only once it has been connected. A path whose gateway is dead holds up no other.
+    private IEnumerable<string> NvmeAtBoot()
+    {
+        yield return "retry() { until said=$(\"$@\" 2>&1); do case $said in *already*) return ;; esac; "
+            + "echo \"$said\"; sleep 5; done; }";
+        foreach (string line in NvmeCli().Where(line => !line.StartsWith('#')))
+        {
+            yield return line.StartsWith("nvme connect ", StringComparison.Ordinal) ? $"retry {line} &" : line;
+        }
+
+        yield return "wait";
+    }
+
     private IEnumerable<string> OpenIscsi()
     {
         string node = $"iscsiadm -m node -T {target.Name}";
@@ -111,6 +124,7 @@ internal sealed class ConnectCommands(Target target, TargetHost host, IReadOnlyL
         (string Name, string? Value)[] settings =
         [
             ("startup", "automatic"),
+            ("session.initial_login_retry_max", "40"), // times 15 s; after that the host gives the path up
             ("conn[0].timeo.noop_out_interval", "2"),
             ("conn[0].timeo.noop_out_timeout", "3"),
             ("session.auth.authmethod", host.Secret is null ? null : "CHAP"),

@@ -105,6 +105,22 @@ internal sealed class TargetAddition
         where Allow(known.Name, known) with { AddedBy = known.AddedBy, AdderCreated = known.AdderCreated } != known
         select known.Name;
 
+    /// <summary>Says what the hosts still need whose secrets or keys a change has replaced.</summary>
+    public IEnumerable<string> AdviseOnNewSecrets(TargetRecord? before, TargetRecord after) =>
+        from known in before?.Hosts ?? []
+        join now in after.Hosts on known.Name equals now.Name
+        where now with { AddedBy = known.AddedBy, AdderCreated = known.AdderCreated } != known
+        let isAtRisk = !IsIscsi && RejectsByItself(known, now)
+        select $"host {now.Name} keeps the paths that it has. Give it the new secrets now, as \"Changing a secret\" in "
+            + "the manual's use/attach.md shows: until then, "
+            + (isAtRisk ? "Linux may give a path up for good if it has to reconnect" : "a path that breaks waits");
+
+    // A gateway tells an NVMe host with an old key to try again. It has no say if the host is the one that refuses.
+    private static bool RejectsByItself(TargetHost known, TargetHost now) =>
+        known.Secret is null
+            ? now.Secret is not null
+            : known.Secret == now.Secret && known.TargetSecret is not null && known.TargetSecret != now.TargetSecret;
+
     private static void Require(bool condition, string refusal)
     {
         if (!condition)

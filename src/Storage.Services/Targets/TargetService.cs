@@ -17,13 +17,15 @@ public sealed class TargetService(ServiceContext context)
         VolumeInfo volume = await FindAsync(context, caller, request.Volume, Access.All, cancellation);
         var addition = new TargetAddition(request, TenantOf(caller));
         await caller.BeforeNewSecretsAsync(context.Store, volume, addition, cancellation);
-        (_, TargetRecord? record) = await context.Store.Targets.ChangeAsync(
+        (TargetRecord? earlier, TargetRecord? record) = await context.Store.Targets.ChangeAsync(
             volume,
             before => addition.ApplyTo(volume, before),
             cancellation
         );
         bool IsNamed(TargetHost host) => addition.Hosts.Contains(host.Name);
-        return TargetMessages.Describe(context.Client.Map!, new(volume, record!), IsNamed, IsNamed);
+        BlockTarget target = TargetMessages.Describe(context.Client.Map!, new(volume, record!), IsNamed, IsNamed);
+        target.Warnings.Add(addition.AdviseOnNewSecrets(earlier, record!));
+        return target;
     }
 
     /// <summary>Describes a target without its secrets.</summary>

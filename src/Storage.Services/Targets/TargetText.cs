@@ -70,6 +70,7 @@ public static class TargetText
         commands.System switch
         {
             "linux" => "Linux",
+            "linux-boot" => "Linux, as a script that runs at each boot",
             "esxi" => "ESXi",
             "windows" => "Windows (PowerShell)",
             _ => "Linux, in /etc/multipath.conf",

@@ -12,6 +12,9 @@ namespace Storage.Nvme;
 /// </code>
 /// A step that fails makes the next Receive return a failure message. A connection gets one failure only.
 /// </summary>
+/// <remarks>A host whose key has been replaced must not lose its disk at its next reconnect. Linux gives a controller
+/// up for good when it reads the failure message, but tries again after a command that has failed. So a wrong key at
+/// the first authentication also fails the Send that brings it, with a status that allows another try.</remarks>
 /// <param name="worker">The server's.</param>
 /// <param name="host">A host that has a secret.</param>
 /// <param name="subsystemName">The NQN that the host has connected to.</param>
@@ -35,15 +38,15 @@ public sealed class QueueAuthentication(DhWorker worker, TargetHost host, string
 
     private static readonly NvmeHash[] s_hashes = [NvmeHash.Sha256, NvmeHash.Sha384, NvmeHash.Sha512];
 
-    private readonly DhChapKey _hostKey = DhChapKey.Parse(host.Secret ?? "");
-    private readonly DhChapKey? _controllerKey = host.TargetSecret is { } text ? DhChapKey.Parse(text) : null;
+    private DhChapKey _hostKey = DhChapKey.Parse(host.Secret ?? "");
+    private DhChapKey? _controllerKey = host.TargetSecret is { } text ? DhChapKey.Parse(text) : null;
     private DhChapMessage _expected = DhChapMessage.Negotiate;
     private ushort _transaction;
     private DhChapChallenge? _challenge;
     private DhKeyPair? _keyPair;
     private byte[]? _answer; // what the next Receive returns
-    private string? _refusal; // becomes the Failure once the host has been told
-    private bool _isComputing;
+    private bool _hasBegunWithWrongKey;
+    private bool _isBusy;
     private volatile bool _isDisposed;
 
     /// <summary>Whether the queue may serve commands. It stays true while the host authenticates again.</summary>
@@ -52,6 +55,14 @@ public sealed class QueueAuthentication(DhWorker worker, TargetHost host, string
     /// <summary>Why the connection has to end once the present command has been answered; null while it goes
     /// on.</summary>
     public string? Failure { get; private set; }
+
+    /// <summary>Why the host is refused; null if it is not. This becomes the <see cref="Failure"/> once the host has
+    /// been told.</summary>
+    public string? Refusal { get; private set; }
+
+    /// <summary>Reads the host's entry when it authenticates again, since its keys may have been replaced. It may then
+    /// prove its new key or the one that it has proved before, and the controller proves its own newest key.</summary>
+    public Func<Task<TargetHost?>> FindPresentKeysAsync { get; init; } = () => Task.FromResult<TargetHost?>(null);
 
     /// <summary>Carries out Authentication Send.</summary>
     /// <param name="command">The command.</param>
@@ -83,8 +94,8 @@ public sealed class QueueAuthentication(DhWorker worker, TargetHost host, string
         }
 
         // Of the answers, only Success1 without a proof leaves no refusal and no further message to wait for.
-        IsAuthenticated |= _refusal is null && _expected == DhChapMessage.Negotiate;
-        (_answer, Failure) = (null, _refusal);
+        IsAuthenticated |= Refusal is null && _expected == DhChapMessage.Negotiate;
+        (_answer, Failure) = (null, Refusal);
         return NvmeStatus.Success;
     }
 
@@ -92,7 +103,7 @@ public sealed class QueueAuthentication(DhWorker worker, TargetHost host, string
     public void Dispose()
     {
         _isDisposed = true;
-        if (!_isComputing)
+        if (!_isBusy)
         {
             ForgetChallenge();
         }
@@ -102,18 +113,23 @@ public sealed class QueueAuthentication(DhWorker worker, TargetHost host, string
         (command.Dword10 & ~0xFFu) != DhChapMessages.Protocol || length is 0 or > LongestMessage
             ? NvmeStatus.InvalidField
         : command.Dword11 != length ? NvmeStatus.DataLengthInvalid
-        : _isComputing || _isDisposed || Failure is not null ? NvmeStatus.CommandSequenceError
+        : _isBusy || _isDisposed || Failure is not null ? NvmeStatus.CommandSequenceError
         : NvmeStatus.Success;
 
     private async Task<NvmeStatus> TakeAsync(byte[] message)
     {
-        if (_refusal is not null)
+        DhChapMessage? kind = message.Length < DhChapMessages.ShortestLength ? null : DhChapMessages.KindOf(message);
+        if (_hasBegunWithWrongKey && kind == DhChapMessage.Reply)
         {
-            Failure = _refusal;
+            return NvmeStatus.ConnectInvalidHost; // Linux repeats the command; its proof is not looked at
+        }
+
+        if (Refusal is not null)
+        {
+            Failure = Refusal;
             return NvmeStatus.CommandSequenceError;
         }
 
-        DhChapMessage? kind = message.Length < DhChapMessages.ShortestLength ? null : DhChapMessages.KindOf(message);
         if (kind is null)
         {
             Refuse(DhChapFailure.IncorrectPayload, "its message is too short");
@@ -124,7 +140,7 @@ public sealed class QueueAuthentication(DhWorker worker, TargetHost host, string
                 DhChapFailure.Failed,
                 "it has rejected the controller; compare its controller key with the target's"
             );
-            Failure = _refusal;
+            Failure = Refusal;
         }
         else if (kind != _expected || _answer is not null)
         {
@@ -149,7 +165,7 @@ public sealed class QueueAuthentication(DhWorker worker, TargetHost host, string
             (IsAuthenticated, _expected) = (true, DhChapMessage.Negotiate);
         }
 
-        return NvmeStatus.Success;
+        return _hasBegunWithWrongKey ? NvmeStatus.ConnectInvalidHost : NvmeStatus.Success;
     }
 
     private async Task ChallengeAsync(DhChapNegotiate? offer)
@@ -219,13 +235,15 @@ public sealed class QueueAuthentication(DhWorker worker, TargetHost host, string
         }
 
         var proofs = new DhChapProofs(challenge.Hash, _transaction, host.Name, subsystemName, shared);
-        if (
-            !CryptographicOperations.FixedTimeEquals(
-                reply.Proof,
-                proofs.OfHost(_hostKey, challenge.Value, challenge.Sequence)
-            )
-        )
+        if (IsAuthenticated && await WhileBusyAsync(FindPresentKeysAsync()) is { Secret: { } secret } present)
         {
+            _hostKey = DhChapKey.Parse(secret) is var key && Proves(key) ? key : _hostKey;
+            _controllerKey = present.TargetSecret is { } text ? DhChapKey.Parse(text) : null;
+        }
+
+        if (!Proves(_hostKey))
+        {
+            _hasBegunWithWrongKey = !IsAuthenticated;
             Refuse(DhChapFailure.Failed, "its key is wrong");
         }
         else if (reply.Challenge.Length == 0)
@@ -246,28 +264,36 @@ public sealed class QueueAuthentication(DhWorker worker, TargetHost host, string
             Accept(proofs.OfController(_controllerKey, reply.Challenge, reply.Sequence), DhChapMessage.HostSuccess);
         }
 
+        bool Proves(DhChapKey key) =>
+            CryptographicOperations.FixedTimeEquals(
+                reply.Proof,
+                proofs.OfHost(key, challenge.Value, challenge.Sequence)
+            );
+
         void Accept(byte[] proof, DhChapMessage next) =>
             (_answer, _expected) = (new DhChapSuccess(_transaction, challenge.Value.Length, proof).Write(), next);
     }
 
-    private async Task<T?> ComputeAsync<T>(DhGroup group, Func<T?> job)
-        where T : class
+    private Task<T?> ComputeAsync<T>(DhGroup group, Func<T?> job)
+        where T : class => WhileBusyAsync(worker.RunAsync(group, () => _isDisposed ? null : job()));
+
+    private async Task<T> WhileBusyAsync<T>(Task<T> work)
     {
-        _isComputing = true;
+        _isBusy = true;
         try
         {
-            return await worker.RunAsync(group, () => _isDisposed ? null : job());
+            return await work;
         }
         finally
         {
-            _isComputing = false;
+            _isBusy = false;
         }
     }
 
     private void Refuse(DhChapFailure reason, string why)
     {
         IsAuthenticated = false;
-        _refusal = $"host {host.Name} has failed to authenticate: {why}";
+        Refusal = $"host {host.Name} has failed to authenticate: {why}";
         _answer = DhChapMessages.Failure(DhChapMessage.ControllerFailure, _transaction, reason);
     }
 

@@ -98,6 +98,13 @@ internal sealed class QueueAdmission(NvmeConnection connection)
     /// <summary>The connection is ending.</summary>
     public void OnEnding()
     {
+        if (_authentication is { Failure: null, Refusal: { } why })
+        {
+            // The host has left without asking for the outcome.
+            Server.ReportRefusal(connection.Queue.Connect!.HostName, connection.Remote, why);
+            Server.Report(connection.Remote, why);
+        }
+
         _authentication?.Dispose();
         if (IsAdminQueue)
         {
@@ -233,9 +240,26 @@ internal sealed class QueueAdmission(NvmeConnection connection)
             return await JoinAsync() ?? new(NvmeStatus.Success, Result: _joining!.Id);
         }
 
-        _authentication = new QueueAuthentication(Server.DhWorker, host, target.Name);
+        _authentication = new QueueAuthentication(Server.DhWorker, host, target.Name)
+        {
+            FindPresentKeysAsync = () => FindPresentKeysAsync(target, host),
+        };
         _state = State.Authenticating;
         return new(NvmeStatus.Success, Result: _joining!.Id | ConnectRequest.AuthenticationRequired);
+    }
+
+    // An operator gives a host its new keys right after the command, when no watch has shown the change yet.
+    private async Task<TargetHost?> FindPresentKeysAsync(Target target, TargetHost host)
+    {
+        try
+        {
+            Target? now = await Server.Targets.Directory.FindAsync(TargetProtocol.Nvme, target.Name, default);
+            return now?.FindHost(host.Name);
+        }
+        catch (IOException)
+        {
+            return _joining!.Io.Session.Target.FindHost(host.Name); // the cluster does not answer
+        }
     }
 
     private async Task<Answer> AuthenticateAsync(NvmeRequest request)

@@ -18,7 +18,6 @@ internal sealed class SubsystemController(
     private readonly List<NvmeConnection> _closedQueues = []; // those whose commands may still be running
     private NamespaceIo? _io;
     private LogPages? _logs;
-    private IDisposable? _watch;
     private ILoopTimer? _grace; // runs from the loss of an I/O queue until the host resets the controller
 
     public Target Target => target;
@@ -68,7 +67,6 @@ internal sealed class SubsystemController(
         session.Failed += Abandon;
         session.Reservations.Noticed += OnReservationNotice;
         session.Reservations.Aborted += OnPreempted;
-        _watch = Server.Targets.Directory.Watch(target, OnTargetChanged);
         SetKeepAlive(Connect.KeepAliveMilliseconds);
     }
 
@@ -125,7 +123,6 @@ internal sealed class SubsystemController(
     protected override void OnEnded()
     {
         _grace?.Cancel();
-        _watch?.Dispose();
         Server.Controllers.Remove(this);
         CloseIoQueues();
         _io?.Close(wasCutOff: !WasStopped);
@@ -151,15 +148,6 @@ internal sealed class SubsystemController(
     }
 
     private bool HasOptimizedPortal() => Session.OptimizedPortal == Server.Targets.Portals.Own(TargetProtocol.Nvme).Id;
-
-    // Whoever has stolen a key must not stay connected once it is replaced.
-    private void OnTargetChanged(Target? now)
-    {
-        if (now?.FindHost(host.Name) is { } changed && changed != host)
-        {
-            End($"the keys of {host.Name} have changed");
-        }
-    }
 
     private void OnPathsChanged()
     {

@@ -35,7 +35,13 @@ public static class HostAuthentication
             DhChapProofs.NextSequence(), // also without a challenge, as Linux does
             own?.PublicValue ?? []
         );
-        await SendAsync(reply.Write());
+        byte[] proof = reply.Write();
+        NvmeCompletion taken = await submit(Command(FabricsCommand.AuthenticationSend, proof), proof);
+        if (taken.Status != NvmeStatus.ConnectInvalidHost) // then the next message has the reason
+        {
+            ThrowIfFailed("Authentication Send", taken);
+        }
+
         DhChapSuccess success = DhChapSuccess.Read(await ReceiveAsync()) ?? throw Malformed();
         if (options.ControllerSecret is { } controllerKey)
         {

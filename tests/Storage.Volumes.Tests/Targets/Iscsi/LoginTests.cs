@@ -246,6 +246,18 @@ public sealed class LoginTests : IDisposable
     }
 
     [Fact]
+    public void AHostStaysLoggedInWhenItGetsASecretAndNeedsThatForItsNextLogin()
+    {
+        Target target = _site.Add();
+        using IscsiHost host = _site.LogIn(target);
+        _site.World.OnLoop(() => _site.World.Directory.Put(target with { Hosts = [new(First, "alice", Secret)] }));
+        using IscsiHost again = _site.Connect();
+        Assert.Equal(0x0201, again.LogIn($"TargetName={target.Name}").LoginStatus);
+        host.Run(Write(0, 1), data: Pattern(512)).Good();
+        Assert.Equal(Pattern(512), host.Run(Read(0, 1), 512).Good());
+    }
+
+    [Fact]
     public void AHostCannotLeaveChapHalfDone()
     {
         using IscsiHost host = BeginChap("5", out _);

@@ -120,6 +120,80 @@ public sealed class ProtectedTargetTests : IDisposable
             await ReportedAsync("its key is wrong");
         });
 
+    [Theory]
+    [InlineData(Plain)]
+    [InlineData(Chap)]
+    [InlineData(Tls)]
+    public void AHostStaysConnectedWhenItGetsNewKeys(string name) =>
+        Run(async () =>
+        {
+            using NvmeHost host = await ConnectAsync(
+                Host(name),
+                name == Tls ? KeyOf(s_shortKey, Tls, _target.Name) : null
+            );
+            TargetHost changed = new(name, Secret: DhChapKey.Generate().Text, TlsKey: NvmeTlsKey.Generate().Text);
+            _world.Directory.Put(_target with { Hosts = [changed] });
+            await AssertServesAsync(host);
+            _world.Directory.Put(_target with { Hosts = [new(Both)] });
+            await host.Admin.Closed;
+        });
+
+    // Linux authenticates again at each key that is written to it, and so has one old and one new key in between.
+    [Fact]
+    public void AConnectedHostTakesItsNewKeysOneAfterTheOtherAndTheOldOneEnds() =>
+        Run(async () =>
+        {
+            NvmeHostOptions old = Host(Chap) with { ControllerSecret = s_controllerSecret };
+            NvmeHostOptions half = old with { ControllerSecret = DhChapKey.Generate() };
+            NvmeHostOptions whole = half with { Secret = DhChapKey.Generate() };
+            using NvmeHost host = await ConnectAsync(old);
+            TargetHost changed = new(Chap, Secret: whole.Secret.Text, TargetSecret: half.ControllerSecret.Text);
+            _world.Directory.Put(_target with { Hosts = [changed] });
+            foreach (NvmeHostOptions keys in new[] { half, whole })
+            {
+                await HostAuthentication.RunAsync(host.Admin.SubmitAsync, keys);
+                await HostAuthentication.RunAsync(host.Io[0].SubmitAsync, keys);
+                await AssertServesAsync(host);
+            }
+
+            await Assert.ThrowsAsync<AuthenticationException>(() =>
+                HostAuthentication.RunAsync(host.Admin.SubmitAsync, half)
+            );
+        });
+
+    [Fact]
+    public void AHostThatReconnectsWithAnOldKeyIsRefusedSoThatItTriesAgain() =>
+        Run(async () =>
+        {
+            NvmeHostOptions options = Host(Chap);
+            _world.Directory.Put(_target with { Hosts = [new(Chap, Secret: DhChapKey.Generate().Text)] });
+            List<NvmeCompletion> answers = [];
+            using (HostQueue admin = await HostQueue.OpenAsync(Dial(null), options))
+            {
+                await admin.ConnectAsync(new ConnectRequest(_target.Name, Chap, options.HostId));
+                await Assert.ThrowsAsync<IOException>(() => HostAuthentication.RunAsync(SubmitAsLinuxAsync, options));
+                await AssertServesNothingAsync(admin);
+
+                // Linux repeats a command that has failed, and then gives up this try.
+                async ValueTask<NvmeCompletion> SubmitAsLinuxAsync(NvmeCommand command, Memory<byte> data)
+                {
+                    for (answers.Clear(); answers.Count < 6; )
+                    {
+                        answers.Add(await admin.SubmitAsync(command, data));
+                        if (answers[^1].Status == NvmeStatus.Success)
+                        {
+                            return answers[^1];
+                        }
+                    }
+
+                    throw new IOException("the command has failed");
+                }
+            }
+
+            Assert.All(answers, answer => Assert.True(answer.MayRetry));
+            await ReportedAsync("its key is wrong");
+        });
+
     [Fact]
     public void ASecretThatIsReplacedAfterConnectOpensNothing() =>
         Run(async () =>
