@@ -15,6 +15,7 @@ public sealed partial class UserFileTests
         "src/Storage.Monitor/Consensus/Storage/",
         "src/Storage.ObjectStore/",
         "src/Storage.Backup/SessionList.cs",
+        "src/Storage.BlockProtocols/Vhost/Disk/SightingFile.cs",
         "src/Storage.Services/Backups/Images/ScratchFile.cs",
         "src/Storage.Cli/Commands/ProfileCache.cs",
         "src/Storage.Csi/Node/Host/",

@@ -12,6 +12,9 @@ public sealed class VhostService(ServiceContext context)
 {
     private const string Removed = "it was removed";
 
+    // Without monitors a lookup would never end, and that is when an operator needs the list most.
+    private static readonly TimeSpan s_longestLookUp = TimeSpan.FromSeconds(10);
+
     /// <summary>Makes the socket of a volume or snapshot, unless it exists.</summary>
     public async Task<VhostSocket> AddAsync(
         AddVhostSocketRequest request,
@@ -62,6 +65,7 @@ public sealed class VhostService(ServiceContext context)
         CancellationToken cancellation
     )
     {
+        await ExpectMapAsync(cancellation);
         IVhostSockets sockets = await RequireAsync(caller, cancellation);
         VhostSocket[] all = await LookUpAsync([.. sockets.Exports], cancellation);
         return new VhostSockets { Sockets = { all.OrderBy(socket => socket.Volume, StringComparer.Ordinal) } };
@@ -106,6 +110,25 @@ public sealed class VhostService(ServiceContext context)
         bool IsUsed(VhostExport export) => sockets.StateOf(export).Guests > 0;
     }
 
+    // Without a map no caller's rights are known, but then all guests wait for the same reason.
+    private async Task ExpectMapAsync(CancellationToken cancellation)
+    {
+        using var limit = new CancellationTokenSource(s_longestLookUp, context.Store.Time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, limit.Token);
+        try
+        {
+            await context.Client.WaitForMapAsync(Epoch.None, either.Token);
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            throw new ServiceException(
+                ErrorCode.Unavailable,
+                "the guests of this gateway wait, because no monitor has answered since it started: see 'storage mon "
+                    + "status'"
+            );
+        }
+    }
+
     // Whoever opens a socket gets the gateway's rights to the volume, and the sockets' number is limited.
     private async Task<IVhostSockets> RequireAsync(Caller caller, CancellationToken cancellation)
     {
@@ -129,20 +152,23 @@ public sealed class VhostService(ServiceContext context)
 
     private async Task<VhostSocket[]> LookUpAsync(VhostExport[] exports, CancellationToken cancellation)
     {
+        using var limit = new CancellationTokenSource(s_longestLookUp, context.Store.Time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation, limit.Token);
         return await Task.WhenAll(exports.Select(LookUpOneAsync));
 
         async Task<VhostSocket> LookUpOneAsync(VhostExport export)
         {
             try
             {
-                return await export.FindAsync(context.Store, cancellation) is var (name, isInTrash)
+                return await export.FindAsync(context.Store, either.Token) is var (name, isInTrash)
                     ? Describe(export, name.ToString(), isInTrash ? "it is in the trash" : "")
                     : Describe(export, null, Removed);
             }
             catch (Exception e)
                 when (!cancellation.IsCancellationRequested && (e is TimeoutException || ClusterFailure.Is(e)))
             {
-                return Describe(export, null, e.Message);
+                const string Silence = "the cluster does not answer ('storage health --detail' says why)";
+                return Describe(export, null, e is OperationCanceledException ? Silence : e.Message);
             }
         }
     }

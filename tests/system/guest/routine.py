@@ -3,10 +3,9 @@
 The steps are those of "Changing a secret" and "At boot" in docs/use/attach.md.
 """
 
-from kit import Cluster, say, until
-
 from guest.initiators import SOON, Initiators, Target, host_name, lines_for
 from guest.linux import GuestError, Linux
+from kit import Cluster, say, until
 
 PATIENCE = 180  # seconds
 
