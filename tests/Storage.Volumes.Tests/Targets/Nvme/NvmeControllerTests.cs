@@ -178,7 +178,7 @@ public sealed class NvmeControllerTests
     }
 
     [Fact]
-    public void RemovingAHostOrChangingItsKeysEndsItsConnectionsOnly()
+    public void RemovingAHostEndsOnlyItsConnectionsAndANewKeyEndsNone()
     {
         using var world = new NvmeWorld();
         (RawHost first, RawHost second) = (world.Connect(), world.Connect(Second));
@@ -186,7 +186,7 @@ public sealed class NvmeControllerTests
         first.Io.AwaitEnd();
         second.Read(0, 1);
         world.Site.OnLoop(() => world.Site.Directory.Put(world.Target with { Hosts = [new(Second, Secret: "new")] }));
-        second.Io.AwaitEnd();
+        second.Read(0, 1);
     }
 
     [Fact]
