@@ -62,6 +62,12 @@ public sealed record VolumeBackup
     /// <summary>The volume's id, which it keeps when it is renamed.</summary>
     public required string VolumeId { get; init; }
 
+    /// <summary>The volume's UUID; null in backups of release 1.5 and older.</summary>
+    public Guid? Uuid { get; init; }
+
+    /// <summary>The serial number that was set for the volume; null for none.</summary>
+    public string? Serial { get; init; }
+
     /// <summary>Bytes.</summary>
     public required long Size { get; init; }
 

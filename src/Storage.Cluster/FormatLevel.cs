@@ -222,6 +222,10 @@ public static class FormatLevel
     /// daemons could not read that map.</summary>
     public const byte EndedFences = NamedLosses;
 
+    /// <summary>Volumes may have a chosen serial number or another volume's UUID, which older gateways would not show.
+    /// A backup may be restored in place, which they would neither finish nor guard.</summary>
+    public const byte RestoredDisks = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

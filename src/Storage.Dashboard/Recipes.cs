@@ -10,12 +10,13 @@ namespace Storage.Dashboard;
 /// <summary>Lines by which programs reach a volume, a bucket or the API; a node's gateways want TLS.</summary>
 internal static class Recipes
 {
-    public static (string Program, string Lines)[] ForVolume(Visit visit, string volume, string uuid)
+    public static (string Program, string Lines)[] ForVolume(Visit visit, string volume, string uuid, string serial)
     {
         NodeAddress gateway = AddressRules.Parse(visit.Gateway("nbd", 10809));
         bool isNode = visit.View.Context.Home.Node is not null;
-        var disk = new GuestDisk(volume, GuestDisk.SerialOf(uuid, 0))
+        var disk = new GuestDisk(volume, serial)
         {
+            Id = GuestDisk.SerialOf(uuid, 0),
             Gateway = gateway,
             Certificates = isNode ? "/etc/storage" : null,
         };

@@ -100,11 +100,20 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>The kind of job that restores a backup from a target.</summary>
     public RestoreJob RestoreJob => field ??= new(context);
 
+    /// <summary>The kind of job that writes backups from a target over volumes that exist.</summary>
+    public InPlaceRestoreJob InPlaceRestoreJob => field ??= new(context);
+
+    /// <summary>The kind of job that a request for a restore means.</summary>
+    public JobKind<Contracts.RestoreBackupRequest, Contracts.Records.FillState> RestoreJobFor(
+        Contracts.RestoreBackupRequest request
+    ) => request.InPlace ? InPlaceRestoreJob : RestoreJob;
+
     /// <summary>The kind of job that imports an image from a target.</summary>
     public ImportJob ImportJob => field ??= new(context);
 
     /// <summary>The kinds of jobs that this process can take over. It leaves others alone.</summary>
-    public IReadOnlyList<JobKind> JobKinds => [Flatten, Move, Copy, Rollback, BackupJob, RestoreJob, ImportJob];
+    public IReadOnlyList<JobKind> JobKinds =>
+        [Flatten, Move, Copy, Rollback, BackupJob, RestoreJob, InPlaceRestoreJob, ImportJob];
 
     /// <summary>Creates, lists, limits, counts and removes the buckets of all S3 users.</summary>
     public BucketService Buckets => field ??= new(S3);

@@ -2,14 +2,13 @@ using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Jobs;
-using Storage.Cli.Volumes;
 using Storage.Contracts;
 using Storage.Services;
 using Progress = Storage.Cli.Commands.Progress;
 
 namespace Storage.Cli.Backups;
 
-/// <summary>The commands that make and restore backups, whose work is a job.</summary>
+/// <summary>The commands that make backups, whose work is a job.</summary>
 internal static class BackupJobCommands
 {
     /// <summary><c>volume backup create</c>.</summary>
@@ -50,7 +49,7 @@ internal static class BackupJobCommands
     {
         var verb = new Verb(
             "backup",
-            "Backs a group's volumes up as they are at one instant. Restore each of them to the time that it prints.",
+            "Backs a group's volumes up as they are at one instant. 'volume group restore' brings them back.",
             "storage volume group backup db --bucket backups --keep-daily 7"
         )
         {
@@ -62,57 +61,8 @@ internal static class BackupJobCommands
             .Does((run, cancellation) => BackUpAsync(run, new() { Group = run.Get(name) }, cancellation));
     }
 
-    /// <summary><c>volume restore</c>.</summary>
-    public static Verb Restore()
-    {
-        Argument<string> backup = new("VOLUME[@TIME]")
-        {
-            Description =
-                "The volume's newest backup, or the newest one not after a time (UTC unless it says otherwise).",
-        };
-        Argument<string> name = new("NEW")
-        {
-            Description = "The volume to make; NAME, or POOL/NAME for another pool than 'volumes'.",
-        };
-        var verb = new Verb(
-            "restore",
-            "Makes a volume of a backup. Nobody can open it before it is whole.",
-            "storage volume restore vm1 vm1-new",
-            "storage volume restore vm1@2026-12-24 vm1-old"
-        )
-        {
-            backup,
-            name,
-            JobCalls.Detach,
-        };
-        return verb.WithBucket().Does(RunAsync);
-
-        async Task RunAsync(Invocation run, CancellationToken cancellation)
-        {
-            DirectBucket? bucket = Bucket(run);
-            string wanted = VolumeOutput.Shown(run.Get(name));
-            string from = run.Get(backup);
-            var request = new RestoreBackupRequest
-            {
-                Target = BackupOptions.Target(run),
-                Backup = from,
-                Volume = run.Get(name),
-                Exclusive = true,
-            };
-            Job? job = await run.RunJobAsync(
-                $"restoring {wanted}",
-                services => new RestoreJob(services.Context) { Bucket = bucket, Found = exact => from = exact },
-                request,
-                cancellation
-            );
-            if (job is not null)
-            {
-                run.Print(job.Volume, $"volume {wanted} is what {from} was");
-            }
-        }
-    }
-
-    private static DirectBucket? Bucket(Invocation run) =>
+    /// <summary>The bucket that a command names in place of a target; null if it names a target.</summary>
+    public static DirectBucket? Bucket(Invocation run) =>
         run.Get(JobCalls.Detach) && BackupOptions.Target(run).Length == 0
             ? throw new OperatorException(
                 "--detach needs --target, because gateways have only the keys of targets: see 'storage volume backup "

@@ -77,6 +77,7 @@ internal static class VolumeTransferCommands
         {
             Description = "With --target: the image's hash. Without it the image is read twice, to compare it.",
         };
+        Option<string> serial = VolumeSetCommand.Serial();
         return new Verb(
             "import",
             "Makes a volume of an image: raw, qcow2, vmdk, vhdx, vdi or vhd, also compressed. Nobody can open the "
@@ -92,6 +93,7 @@ internal static class VolumeTransferCommands
             largest,
             target,
             sha256,
+            serial,
             JobCalls.Detach,
         }.Does(
             async (run, cancellation) =>
@@ -114,6 +116,7 @@ internal static class VolumeTransferCommands
                         Volume = run.Get(name),
                         Format = run.Get(format) ?? "",
                         Sha256 = run.Get(sha256) ?? "",
+                        Serial = run.Get(serial) ?? "",
                         Exclusive = true,
                     };
                     if (
@@ -138,6 +141,7 @@ internal static class VolumeTransferCommands
                     Format = run.Get(format),
                     Size = bytes,
                     MostUnpacked = most,
+                    Serial = run.Get(serial) ?? "",
                 };
                 (Contracts.Volume made, IReadOnlyList<string> formats) = await run.CallAsync(
                     $"importing {volume}",

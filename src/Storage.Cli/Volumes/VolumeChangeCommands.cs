@@ -28,6 +28,7 @@ internal static class VolumeChangeCommands
         {
             Description = "An existing volume of that name and size is success.",
         };
+        Option<string> serial = VolumeSetCommand.Serial();
         return new Verb(
             "create",
             "Creates an empty volume; it takes no space until it is written to.",
@@ -40,6 +41,7 @@ internal static class VolumeChangeCommands
             size,
             order,
             lenient,
+            serial,
             PassphraseOptions.Encrypt,
             PassphraseOptions.KeyFile,
         }.Does(
@@ -53,6 +55,7 @@ internal static class VolumeChangeCommands
                     ObjectOrder = run.Get(order),
                     Exclusive = !run.Get(lenient),
                     IfNotExists = run.Get(lenient),
+                    Serial = run.Get(serial) ?? "",
                 };
                 if (PassphraseOptions.ForNewVolume(run, wanted) is { } passphrase)
                 {

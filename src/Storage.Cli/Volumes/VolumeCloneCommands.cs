@@ -24,6 +24,7 @@ internal static class VolumeCloneCommands
             Description = "The clones' names; POOL/NAME for another pool than 'volumes'.",
             Arity = ArgumentArity.OneOrMore,
         };
+        Option<string> serial = VolumeSetCommand.Serial("For clones of a template that mounts its disks by it.");
         return new Verb(
             "clone",
             "Makes volumes that begin as a snapshot. They take space only for what is written to them.",
@@ -33,13 +34,15 @@ internal static class VolumeCloneCommands
         {
             parent,
             names,
+            serial,
         }.Does(
             async (run, cancellation) =>
             {
                 string origin = run.Get(parent);
                 string[] wanted = [.. run.Get(names).Select(text => VolumeName.Parse(text).ToString())];
                 Volume[] made = await run.CallAsync(
-                    (services, caller) => CloneAsync(services, caller, origin, wanted, cancellation),
+                    (services, caller) =>
+                        CloneAsync(services, caller, origin, wanted, run.Get(serial) ?? "", cancellation),
                     cancellation
                 );
                 run.Print(made, console =>
@@ -103,6 +106,7 @@ internal static class VolumeCloneCommands
         Caller caller,
         string parent,
         string[] names,
+        string serial,
         CancellationToken cancellation
     )
     {
@@ -130,6 +134,7 @@ internal static class VolumeCloneCommands
                 {
                     Snapshot = parent,
                     Volume = names[index],
+                    Serial = serial,
                     Exclusive = true,
                 };
                 try

@@ -29,7 +29,7 @@ internal static class VolumeCommands
             NativeCommand.IsRunning ? null : VolumeTransferCommands.ExportChanges(),
             NativeCommand.IsRunning ? null : VolumeTransferCommands.ImportChanges(),
             NativeCommand.IsRunning ? null : VolumeBackupCommands.Build(),
-            NativeCommand.IsRunning ? null : BackupJobCommands.Restore(),
+            NativeCommand.IsRunning ? null : RestoreCommands.OfVolume(),
             VolumeProtectionCommands.AcceptLapse(),
             VolumeUsageCommand.Build(),
             VolumeLimitCommands.Build(),

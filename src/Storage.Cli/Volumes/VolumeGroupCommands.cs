@@ -21,7 +21,8 @@ internal static class VolumeGroupCommands
             List(),
             TakeSnapshot(),
             NativeCommand.IsRunning ? null : RollBack(),
-            NativeCommand.IsRunning ? null : BackupJobCommands.OfGroup(Name())
+            NativeCommand.IsRunning ? null : BackupJobCommands.OfGroup(Name()),
+            NativeCommand.IsRunning ? null : RestoreCommands.OfGroup()
         );
 
     private static Argument<string> Name() =>

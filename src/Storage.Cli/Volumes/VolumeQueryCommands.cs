@@ -123,6 +123,11 @@ internal static class VolumeQueryCommands
 
         yield return $"  id:           {volume.Id} (data objects volume_data.{volume.Id}.*)";
         yield return $"  uuid:         {volume.Uuid}";
+        if (volume.Serial.Length > 0)
+        {
+            yield return $"  serial:       {volume.Serial}";
+        }
+
         yield return $"  created:      {volume.Created}";
         if (volume.HasTierWish)
         {

@@ -4,35 +4,66 @@ using Storage.Contracts;
 
 namespace Storage.Cli.Volumes;
 
-/// <summary><c>volume set</c>: in which tier of its pool a volume's data should lie.</summary>
+/// <summary><c>volume set</c>: a volume's serial number, and the tier in which its data should lie.</summary>
 internal static class VolumeSetCommand
 {
     public static Verb Build()
     {
         Argument<string> name = VolumeOutput.Name();
         Option<string?> tier = Tier("Where its data should lie; with 'auto', its namespace or its use decides.");
-        tier.Required = true;
+        Option<string> serial = Serial("'auto' brings back the one that derives from its UUID.");
         return new Verb(
             "set",
-            "Says in which tier of its pool a volume's data should lie. The data follows in the background.",
+            "Sets a volume's serial number, or says in which tier of its pool its data should lie. The data follows in "
+                + "the background.",
             "storage volume set db --tier fast",
-            "storage volume set db --tier auto"
+            "storage volume set db --tier auto",
+            "storage volume set vm1 --serial WD-WCC4N1234567"
         )
         {
             name,
             tier,
+            serial,
         }.Does(
             async (run, cancellation) =>
             {
-                var request = new SetVolumeTierRequest { Volume = run.Get(name), Tier = run.Get(tier) };
-                Volume volume = await run.CallAsync(
-                    (services, caller) => services.Wishes.SetOfVolumeAsync(request, caller, cancellation),
-                    cancellation
+                Volume? volume = null;
+                var said = new List<string>();
+                if (run.Has(serial))
+                {
+                    var request = new SetVolumeSerialRequest { Volume = run.Get(name), Serial = run.Get(serial) ?? "" };
+                    volume = await run.CallAsync(
+                        (services, caller) => services.Volumes.SetSerialAsync(request, caller, cancellation),
+                        cancellation
+                    );
+                    said.Add($"serial {volume.Serial} (a guest on NBD needs a new 'storage volume attach-line')");
+                }
+
+                if (run.Has(tier))
+                {
+                    var request = new SetVolumeTierRequest { Volume = run.Get(name), Tier = run.Get(tier) };
+                    volume = await run.CallAsync(
+                        (services, caller) => services.Wishes.SetOfVolumeAsync(request, caller, cancellation),
+                        cancellation
+                    );
+                    said.Add($"tier {Describe(volume)}");
+                }
+
+                run.Print(
+                    volume ?? throw new OperatorException("say what to set: --tier or --serial."),
+                    $"volume {volume.FullName}: {string.Join(", ", said)}"
                 );
-                run.Print(volume, $"volume {volume.FullName}: tier {Describe(volume)}");
             }
         );
     }
+
+    /// <summary>The option <c>--serial</c> of the commands that make or change a volume.</summary>
+    public static Option<string> Serial(string more = "For a guest that comes from other storage.") =>
+        new("--serial")
+        {
+            Description = $"The disk's serial number: up to 20 letters, digits, '-', '_', '.' or '+'. {more}",
+            HelpName = "TEXT",
+        };
 
     /// <summary>The option <c>--tier</c> of volumes, namespaces and buckets.</summary>
     public static Option<string?> Tier(string description) =>

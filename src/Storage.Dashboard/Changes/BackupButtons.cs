@@ -6,10 +6,17 @@ namespace Storage.Dashboard;
 /// the backups, so that their data does not pass through a monitor.</summary>
 internal static class BackupButtons
 {
+    public const string OverwriteWarning =
+        "Writes the backup over the volume. A snapshot keeps what the volume holds now. Stop its guest first.";
+
     public static IReadOnlyList<Button> All { get; } =
     [
         new("volume backup create", Privilege.Volumes, "{volume} --target={target} --detach", CreateAsync),
         new("volume restore", Privilege.Volumes, "{backup} {+name} --target={target} --detach", RestoreAsync),
+        new("volume restore --in-place", Privilege.Volumes, "!{backup} --target={target} --detach", OverwriteAsync)
+        {
+            Warning = OverwriteWarning,
+        },
         new("volume backup rm", Privilege.Volumes, "!{*backup} --target={target}", RemoveAsync),
         new(
             "volume backup target add",
@@ -56,6 +63,19 @@ internal static class BackupButtons
             Exclusive = true,
         };
         return Tell(await run.CallAsync(all => all.Jobs.StartAsync(all.RestoreJob, request, run.Caller, default)));
+    }
+
+    private static async Task<string> OverwriteAsync(ChangeRun run)
+    {
+        var request = new RestoreBackupRequest
+        {
+            Target = run.Change.Option("target"),
+            Backup = run.Subject,
+            InPlace = true,
+        };
+        return Tell(
+            await run.CallAsync(all => all.Jobs.StartAsync(all.InPlaceRestoreJob, request, run.Caller, default))
+        );
     }
 
     private static async Task<string> AddTargetAsync(ChangeRun run)

@@ -18,6 +18,10 @@ internal static class VolumeButtons
         },
         new("volume rename", Privilege.Volumes, "{volume} {+name}", RenameAsync),
         new("volume set", Privilege.Volumes, "{volume} --tier={tier}", SetTierAsync),
+        new("volume set serial", Privilege.Volumes, "{volume} --serial={serial}", SetSerialAsync)
+        {
+            Command = "volume set",
+        },
         new("volume qos", Privilege.Volumes, "{volume} --iops={iops} --bandwidth={bandwidth}", LimitAsync),
         new("volume rm", Privilege.Volumes, "!{*volume} --with-snapshots", RemoveAsync),
         new("volume clone", Privilege.Volumes, "{snapshot} {+name}", CloneAsync),
@@ -69,6 +73,13 @@ internal static class VolumeButtons
         var request = new SetVolumeTierRequest { Volume = run.Subject, Tier = run.Change.Option("tier") };
         Volume volume = await run.CallAsync(all => all.Wishes.SetOfVolumeAsync(request, run.Caller, default));
         return $"volume {volume.FullName}: tier {(volume.HasTierWish ? volume.TierWish : "auto")}";
+    }
+
+    private static async Task<string> SetSerialAsync(ChangeRun run)
+    {
+        var request = new SetVolumeSerialRequest { Volume = run.Subject, Serial = run.Change.Option("serial") };
+        Volume volume = await run.CallAsync(all => all.Volumes.SetSerialAsync(request, run.Caller, default));
+        return $"volume {volume.FullName}: serial {volume.Serial}";
     }
 
     private static async Task<string> LimitAsync(ChangeRun run)

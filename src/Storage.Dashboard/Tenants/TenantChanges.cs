@@ -22,6 +22,7 @@ internal sealed class TenantChanges(ChangeRunner runner)
         ["volume backup create"] = "",
         ["volume backup rm"] = "Removes the backup for good.",
         ["volume restore"] = "",
+        ["volume restore --in-place"] = BackupButtons.OverwriteWarning,
         ["job cancel"] = "Ends the job without finishing its work.",
     };
 

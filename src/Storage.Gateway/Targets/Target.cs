@@ -29,8 +29,14 @@ public sealed record Target(
     /// <summary>The volume's <see cref="VolumeInfo.Uuid"/>. A snapshot's <see cref="Uuid"/> is another.</summary>
     public Guid VolumeUuid { get; init; } = Uuid;
 
-    /// <summary>The serial number: 20 hexadecimal digits, which fill NVMe's field.</summary>
-    public string Serial => Convert.ToHexStringLower(Digest(), 0, 10);
+    /// <summary>The serial number that was set for the volume; null for none.</summary>
+    public string? ChosenSerial { get; init; }
+
+    /// <summary>The serial number: up to 20 ASCII characters, the size of NVMe's field.</summary>
+    public string Serial => ChosenSerial ?? UniqueSerial;
+
+    /// <summary>20 hexadecimal digits that no other disk has.</summary>
+    public string UniqueSerial => Convert.ToHexStringLower(Digest(), 0, 10);
 
     /// <summary>SCSI's designator of 16 bytes, in the format NAA 6.</summary>
     public byte[] Naa
@@ -71,6 +77,7 @@ public sealed record Target(
         )
         {
             VolumeUuid = stored.Id.Volume,
+            ChosenSerial = VolumeSerials.ChosenFor(stored.Volume),
         };
 
     /// <summary>Finds an allowed host. iSCSI names are compared without regard to case, and NQNs exactly.</summary>

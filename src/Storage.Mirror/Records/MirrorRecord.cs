@@ -33,6 +33,10 @@ public sealed record MomentPart(string Volume, long Size, int ObjectOrder, long 
     /// <summary>The volume is a share.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsShare { get; init; }
+
+    /// <summary>The serial number that guests see; null from release 1.5 and older.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public string? Serial { get; init; }
 }
 
 /// <summary>One instant of a mirror's volumes. Snapshots of its name hold the same bytes at both sites.</summary>

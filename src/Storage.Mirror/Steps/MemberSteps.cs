@@ -160,6 +160,7 @@ internal static class MemberSteps
             await turn.Volumes.Mirrors.MarkCopyAsShareAsync(there, turn.Cancellation);
         }
 
+        await new VolumeSerials(turn.Volumes).FollowAsync(there, part.Serial, turn.Cancellation);
         return true;
     }
 
@@ -181,7 +182,8 @@ internal static class MemberSteps
                 ShareGeneration = part.IsShare ? 1UL : 0,
                 Mirror = new MirrorMark(turn.Record.Id, true),
             },
-            turn.Cancellation
+            turn.Cancellation,
+            part.Serial
         );
     }
 }

@@ -43,6 +43,7 @@ internal static class MomentSteps
                 new MomentPart(member.Name.ToString(), volume.Size, member.ObjectOrder, member.DataOffset)
                 {
                     IsShare = member.IsShare,
+                    Serial = member.IsShare ? null : VolumeSerials.Of(member),
                 }
             );
             await foreach (

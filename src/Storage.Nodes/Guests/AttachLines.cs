@@ -69,7 +69,7 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
         var line = new AttachLine
         {
             Volume = volume.FullName,
-            Serial = disk.Serial,
+            Serial = SerialOf(volume),
             ReadOnly = socket.ReadOnly,
             Socket = socket.Path,
             Advice = { AdviceOnVolume(volume), $"the guest's memory must be shared, as with {sharing}" },
@@ -87,6 +87,10 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
 
         return WithArguments(line, disk.ToQemuArguments(request.Qemu));
     }
+
+    // The API of an older gateway tells none.
+    private static string SerialOf(Volume volume) =>
+        volume.Serial.Length > 0 ? volume.Serial : GuestDisk.SerialOf(volume.Uuid, volume.SnapshotId);
 
     private static AttachLine WithArguments(AttachLine line, IEnumerable<string> arguments)
     {
@@ -196,8 +200,9 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
     private GuestDisk Describe(Volume volume, AttachLineRequest request)
     {
         bool isTls = request.Socket is null && !request.IsPlain;
-        var disk = new GuestDisk(volume.FullName, GuestDisk.SerialOf(volume.Uuid, volume.SnapshotId))
+        var disk = new GuestDisk(volume.FullName, SerialOf(volume))
         {
+            Id = GuestDisk.SerialOf(volume.Uuid, volume.SnapshotId),
             Socket = request.Socket,
             Gateway =
                 request.Socket is not null ? default

@@ -19,6 +19,10 @@ public sealed record GuestDisk(string Export, string Serial)
     // The first release of QEMU with open-timeout.
     private static readonly Version s_openTimeout = new(7, 0);
 
+    /// <summary>Makes QEMU's ids differ from those of other disks; see <see cref="SerialOf"/>. A serial number that was
+    /// set cannot: two disks may have the same, and ids take fewer characters.</summary>
+    public string Id { get; init; } = Serial;
+
     /// <summary>The gateway's TCP address, unless <see cref="Socket"/> is set.</summary>
     public NodeAddress Gateway { get; init; }
 
@@ -60,26 +64,24 @@ public sealed record GuestDisk(string Export, string Serial)
         string tls = "";
         if (Certificates is not null)
         {
-            arguments.AddRange("-object", $"tls-creds-x509,id=tls-{Serial},endpoint=client,dir={Value(Certificates)}");
-            tls =
-                $",file.tls-creds=tls-{Serial}"
-                + (TlsHostname is null ? "" : $",file.tls-hostname={Value(TlsHostname)}");
+            arguments.AddRange("-object", $"tls-creds-x509,id=tls-{Id},endpoint=client,dir={Value(Certificates)}");
+            tls = $",file.tls-creds=tls-{Id}" + (TlsHostname is null ? "" : $",file.tls-hostname={Value(TlsHostname)}");
         }
 
         arguments.AddRange(
             "-blockdev",
-            $"driver=raw,node-name=disk-{Serial},{(IsReadOnly ? "read-only=on" : "discard=unmap")},file.driver=nbd,"
+            $"driver=raw,node-name=disk-{Id},{(IsReadOnly ? "read-only=on" : "discard=unmap")},file.driver=nbd,"
                 + $"file.server.type={server},file.export={Value(Export)}{tls},"
                 + Invariant($"file.reconnect-delay={DelaySeconds}")
                 + (qemu is null || qemu >= s_openTimeout ? Invariant($",file.open-timeout={DelaySeconds}") : "")
         );
         if (IsScsi)
         {
-            arguments.AddRange("-device", $"virtio-scsi-pci,id=scsi-{Serial}");
+            arguments.AddRange("-device", $"virtio-scsi-pci,id=scsi-{Id}");
         }
 
-        string device = IsScsi ? $"scsi-hd,bus=scsi-{Serial}.0" : "virtio-blk-pci";
-        arguments.AddRange("-device", $"{device},drive=disk-{Serial},serial={Serial},werror=stop,rerror=stop");
+        string device = IsScsi ? $"scsi-hd,bus=scsi-{Id}.0" : "virtio-blk-pci";
+        arguments.AddRange("-device", $"{device},drive=disk-{Id},serial={Value(Serial)},werror=stop,rerror=stop");
         return arguments;
     }
 
@@ -113,7 +115,7 @@ public sealed record GuestDisk(string Export, string Serial)
             KnowsReconnect(libvirt) ? Invariant($"    <reconnect delay='{DelaySeconds}'/>") : null,
             "  </source>",
             $"  <target dev='{Text(Target)}' bus='{(IsScsi ? "scsi" : "virtio")}'/>",
-            $"  <serial>{Serial}</serial>",
+            $"  <serial>{Text(Serial)}</serial>",
             IsReadOnly ? "  <readonly/>" : null,
             "</disk>",
         ];

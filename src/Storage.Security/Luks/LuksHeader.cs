@@ -284,6 +284,12 @@ public sealed class LuksHeader
     /// <summary>Whether a slot of an earlier header is still there, and not another one with its number.</summary>
     public bool Has(LuksSlot slot) => Slots.Contains(slot.Number) && GetSlot(slot.Number) == slot;
 
+    /// <summary>Whether another header is a state of the same container, so that the slots of either open the data of
+    /// both.</summary>
+    public bool HasKeyOf(LuksHeader other) =>
+        (DataOffset, SectorSize, FirstNumber) == (other.DataOffset, other.SectorSize, other.FirstNumber)
+        && LuksJson.Bytes(DigestOf(_json), "digest").SequenceEqual(LuksJson.Bytes(DigestOf(other._json), "digest"));
+
     /// <summary>Adds a slot.</summary>
     /// <param name="key">The data's key.</param>
     /// <param name="passphrase">Opens the slot.</param>

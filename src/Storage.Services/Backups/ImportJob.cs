@@ -46,6 +46,7 @@ public sealed class ImportJob(ServiceContext context) : JobKind<ImportVolumeRequ
         CancellationToken cancellation
     )
     {
+        await new VolumeSerials(context.Store).CheckAsync(request.Serial, cancellation);
         if (FromStream is null)
         {
             RestoreWork work = await WorkAsync(request, context.Store, caller, cancellation);

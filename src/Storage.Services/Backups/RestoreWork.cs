@@ -39,7 +39,20 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
                 string identity = BackupSource.IdentityOf(repository, from);
                 VolumeBackup content = await repository.ReadAsync(from, cancellation);
                 long size = content.Size - content.DataOffset;
-                await _loop.RunAsync(() => ExpectPlaceAsync(name, size, identity, request.Exclusive));
+                try
+                {
+                    await _loop.RunAsync(() => ExpectPlaceAsync(name, size, identity, request.Exclusive));
+                }
+                catch (VolumeException e) when (e.Problem == VolumeProblem.Exists)
+                {
+                    throw new VolumeException(
+                        e.Problem,
+                        $"{e.Message}: choose another name, or add --in-place to write the backup over it"
+                    );
+                }
+
+                var identifiers = new RestoredIdentity(store, request, from, content, access.Caller.Warn);
+                await _loop.RunAsync(() => identifiers.ExpectAsync(name, cancellation));
                 return (from.ToString(), identity);
             },
             cancellation
@@ -77,13 +90,22 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
                         content.Notes ?? new Dictionary<string, string>(),
                         isOriginal: from.Volume == name.ToString()
                     );
+                    var identifiers = new RestoredIdentity(store, request, from, content, access.Caller.Warn);
 
                     try
                     {
                         // A job trusts only its own note of progress: a command of release 1.3 may have written to the
                         // volume since another job left one.
                         return await _loop.RunAsync(() =>
-                            FillAsync(name, source, state, run, state.Volume is not null, notes)
+                            FillAsync(
+                                name,
+                                source,
+                                state,
+                                run,
+                                state.Volume is not null,
+                                volume => identifiers.GiveAsync(volume, cancellation),
+                                notes
+                            )
                         );
                     }
                     catch (MissingChunkException)
@@ -111,7 +133,9 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
             {
                 var warnings = new List<string>();
                 (ObjectSource source, bool isLuks) = await OpenImageAsync(bucket, request, warnings.Add);
-                VolumeInfo made = await _loop.RunAsync(() => FillAsync(name, source, state, run, resumes: true));
+                VolumeInfo made = await _loop.RunAsync(() =>
+                    FillAsync(name, source, state, run, resumes: true, SetSerialAsync)
+                );
                 warnings.ForEach(access.Caller.Warn);
                 if (isLuks)
                 {
@@ -120,6 +144,11 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
 
                 return made;
             });
+
+        ValueTask SetSerialAsync(Block.Volume volume) =>
+            request.Serial.Length > 0
+                ? new VolumeSerials(store).WriteAsync(volume, request.Serial, cancellation)
+                : default;
     }
 
     /// <summary>Removes the unfinished volume of a job that was cancelled. After a failure the volume stays, so that
@@ -141,6 +170,12 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
     public VolumeName Require(RestoreBackupRequest request)
     {
         access.Require(BackupPlace.Of(BackupAccess.ParseBackup(request.Backup).Volume), Access.Read);
+        if (request.Group)
+        {
+            throw new ServiceException(ErrorCode.Invalid, "a group is restored only in place: add --in-place");
+        }
+
+        RestoredIdentity.Check(request, access.Rights);
         return RequireNew(request.Volume);
     }
 
@@ -270,6 +305,7 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
         FillState state,
         JobRun run,
         bool resumes,
+        Func<Block.Volume, ValueTask> filled,
         Dictionary<string, string>? notes = null
     )
     {
@@ -290,17 +326,24 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
             return made;
         }
 
-        return await store.Import.MakeOfSourceAsync(name, source, resumes, cancellation, async volume =>
-        {
-            if (notes is not null && state.Volume is null)
+        return await store.Import.MakeOfSourceAsync(
+            name,
+            source,
+            resumes,
+            cancellation,
+            async volume =>
             {
-                // An interrupted restore of another backup may have left its notes.
-                await store.Metadata.ReplaceAllAsync(volume, notes, cancellation);
-            }
+                if (notes is not null && state.Volume is null)
+                {
+                    // An interrupted restore of another backup may have left its notes.
+                    await store.Metadata.ReplaceAllAsync(volume, notes, cancellation);
+                }
 
-            state.Volume = VolumeReferences.Of(volume);
-            await run.SaveAsync(state, cancellation);
-        });
+                state.Volume = VolumeReferences.Of(volume);
+                await run.SaveAsync(state, cancellation);
+            },
+            filled
+        );
     }
 
     private async ValueTask ExpectPlaceAsync(VolumeName name, long size, string identity, bool exclusive)

@@ -228,6 +228,8 @@ internal sealed class SnapshotBackup(
         var content = new VolumeBackup
         {
             VolumeId = volumeId,
+            Uuid = after.Uuid,
+            Serial = VolumeSerials.ChosenFor(after),
             Size = volume.Size,
             DataOffset = volume.Info.DataOffset,
             IsShare = volume.Info.IsShare ? true : null,

@@ -65,7 +65,12 @@ public sealed class TransferService(ClusterServices services)
         {
             FromStream = async (run, stop) => (imported = await FillAsync(name, import, run, stop)).Volume,
         };
-        _ = await services.Jobs.RunAsync(job, new ImportVolumeRequest { Volume = import.Volume }, caller, cancellation);
+        _ = await services.Jobs.RunAsync(
+            job,
+            new ImportVolumeRequest { Volume = import.Volume, Serial = import.Serial },
+            caller,
+            cancellation
+        );
         return imported!;
     }
 
@@ -128,6 +133,7 @@ public sealed class TransferService(ClusterServices services)
             length => VolumeSizes.WholeSectors(diskBytes = image.End(length)),
             cancellation
         );
+        info = await new VolumeSerials(run.Store).SetAsync(info, import.Serial, cancellation);
         image.Warnings.ForEach(caller.Warn);
         VolumeSizes.TellOfRounding(diskBytes, info.Size, caller.Warn);
         if (image.IsLuks)

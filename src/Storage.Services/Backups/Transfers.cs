@@ -37,6 +37,9 @@ public sealed record ImageImport(string Volume, Stream From, string SourceName)
 
     /// <summary>The most bytes that unpacking or converting may give; null for the largest volume's.</summary>
     public long? MostUnpacked { get; init; }
+
+    /// <summary>The disk's serial number; empty for one that derives from its UUID.</summary>
+    public string Serial { get; init; } = "";
 }
 
 /// <summary>Asks to apply a stream of changes.</summary>

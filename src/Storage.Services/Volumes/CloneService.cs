@@ -31,6 +31,7 @@ public sealed class CloneService(ServiceContext context)
         var name = VolumeName.Parse(request.Volume);
         await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
         VolumeMetadata.Check(request.Metadata);
+        await new VolumeSerials(context.Store).CheckAsync(request.Serial, cancellation);
         VolumeInfo info;
         try
         {
@@ -63,7 +64,9 @@ public sealed class CloneService(ServiceContext context)
             await new ExistingVolume(context, info).ExpectClonedByAsync(request, source, cancellation);
         }
 
-        Contracts.Volume clone = VolumeMessages.Describe(info);
+        Contracts.Volume clone = VolumeMessages.Describe(
+            await new ExistingVolume(context, info).ExpectSerialAsync(request.Serial, cancellation)
+        );
         clone.Parent = source.ToString();
         return clone;
     }

@@ -13,6 +13,14 @@ internal sealed class ExistingVolume(ServiceContext context, VolumeInfo info)
 {
     public VolumeInfo Info => info;
 
+    /// <summary>Sets the serial number of a request, unless that is done. It is the last step of making a volume.
+    /// </summary>
+    /// <exception cref="ServiceException">Another one was set.</exception>
+    public ValueTask<VolumeInfo> ExpectSerialAsync(string serial, CancellationToken cancellation) =>
+        serial.Length == 0 || serial == (VolumeSerials.ChosenFor(Info) ?? serial)
+            ? new VolumeSerials(context.Store).SetAsync(Info, serial, cancellation)
+            : throw new ServiceException(ErrorCode.Exists, $"volume {Info.Name} exists with another serial number");
+
     /// <summary>Refuses unless the volume is what a request would create.</summary>
     public async Task ExpectCreatedByAsync(
         CreateVolumeRequest request,

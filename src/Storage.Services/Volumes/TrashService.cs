@@ -65,7 +65,16 @@ public sealed class TrashService(ServiceContext context)
             await FormerNames.NoteAsync(Store, place, FormerNames.InTrash(found.Name), cancellation);
             try
             {
+                VolumeInfo? before = await Store.Moved.ReadAsync(place, cancellation);
                 VolumeInfo back = await Store.Trash.RestoreAsync(found, name, cancellation);
+                if (before is not null && UuidSuccession.FormerUuidOf(before) is var former && former != back.Uuid)
+                {
+                    caller.Warn(
+                        $"volume {name} has a new UUID, WWN and vhost socket, because its restored backup has taken "
+                            + $"the old ones (id:{former}); 'storage volume info {name}' shows its serial number"
+                    );
+                }
+
                 await context.Dependents.SettleAsync(
                     PlannedChange.Of(ChangeKind.RestoreFromTrash, back),
                     caller,

@@ -17,6 +17,7 @@ public static class VolumeMessages
             FullName = (info.Name with { Snapshot = info.Snapshot?.Name }).ToString(),
             Id = info.Id,
             Uuid = info.Id.Length == 0 ? "" : info.Uuid.ToString(),
+            Serial = info.Id.Length == 0 || info is { IsShare: true, Snapshot: null } ? "" : VolumeSerials.Of(info),
             Size = info.UsableSize,
             Encrypted = info.DataOffset > 0,
             IsShare = info.IsShare,
@@ -46,6 +47,11 @@ public static class VolumeMessages
             volume.SnapshotId = snapshot.Id;
         }
 
+        if (VolumeOverwrite.SnapshotOf(info) is { } replaced)
+        {
+            volume.BeforeRestore = replaced;
+        }
+
         if (info.State is VolumeState.RollingBack(string target))
         {
             volume.RollingBackTo = target;
@@ -62,6 +68,8 @@ public static class VolumeMessages
             "moved" => "moved",
             "copying" => "being copied",
             "creating" => "being created",
+            "importing" when volume.HasBeforeRestore =>
+                $"being restored; snapshot {volume.BeforeRestore} has what it held",
             "importing" => "being imported",
             "rolling_back" => $"being rolled back to {volume.RollingBackTo}",
             _ => null,

@@ -29,6 +29,8 @@ public sealed class VolumeService(ServiceContext context)
         VolumeGuards.RefuseSnapshot(name);
         CheckSize(request.HasSize, request.Size);
         VolumeMetadata.Check(request.Metadata);
+        var serials = new VolumeSerials(Store);
+        await serials.CheckAsync(request.Serial, cancellation);
         int order = request.HasObjectOrder ? request.ObjectOrder : VolumeInfo.DefaultObjectOrder;
         try
         {
@@ -51,13 +53,13 @@ public sealed class VolumeService(ServiceContext context)
                     request.Metadata
                 );
             VolumeSizes.TellOfRounding(request.Size, made.UsableSize, caller.Warn);
-            return VolumeMessages.Describe(made);
+            return VolumeMessages.Describe(await serials.SetAsync(made, request.Serial, cancellation));
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.Exists && !request.Exclusive)
         {
             var existing = new ExistingVolume(context, await Store.GetAsync(name, cancellation));
             await existing.ExpectCreatedByAsync(request, order, caller, cancellation);
-            return VolumeMessages.Describe(existing.Info);
+            return VolumeMessages.Describe(await existing.ExpectSerialAsync(request.Serial, cancellation));
         }
     }
 
@@ -147,6 +149,31 @@ public sealed class VolumeService(ServiceContext context)
         Contracts.Volume resized = VolumeMessages.Describe(after);
         resized.Advice.Add(VolumeUse.Of(after).Select(use => use.AfterGrowth(after.Name, after.UsableSize)));
         return resized;
+    }
+
+    /// <summary>Sets the serial number that guests and hosts see. The caller needs to write the volume's namespace.
+    /// </summary>
+    /// <exception cref="VolumeException">There is no such volume, somebody has it open, or the number is not valid.
+    /// </exception>
+    public async Task<Contracts.Volume> SetSerialAsync(
+        SetVolumeSerialRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        (VolumeInfo volume, string? snapshot) = await context.ResolveAsync(
+            caller,
+            request.Volume,
+            Access.All,
+            cancellation
+        );
+        VolumeGuards.RefuseSnapshot(volume.Name with { Snapshot = snapshot });
+        return request.Serial.Length > 0
+            ? VolumeMessages.Describe(await new VolumeSerials(Store).SetAsync(volume, request.Serial, cancellation))
+            : throw new ServiceException(
+                ErrorCode.Invalid,
+                $"serial is missing; '{VolumeSerials.Automatic}' removes one that was set"
+            );
     }
 
     /// <summary>Renames a volume within its pool. The caller needs to write both namespaces.</summary>

@@ -12,9 +12,9 @@ using Storage.Volumes;
 namespace Storage.Simulation.Jobs;
 
 /// <summary>
-/// A user who asks for rollbacks, copies, flattens and moves, through commands and gateways that are killed or paused
-/// after any step. While a job is unfinished, the user cancels it, gives rival commands, and lets a guest write. When
-/// it has ended, every volume must hold what the model says. A <see cref="ScheduledDisk"/> and a
+/// A user who asks for rollbacks, copies, flattens, moves and restores in place, through commands and gateways that are
+/// killed or paused after any step. While a job is unfinished, the user cancels it, gives rival commands, and lets a
+/// guest write. When it has ended, every volume must hold what the model says. A <see cref="ScheduledDisk"/> and a
 /// <see cref="DiscardedDisk"/> are checked beside that.
 /// </summary>
 internal sealed class JobWorkload : Workload
@@ -57,12 +57,13 @@ internal sealed class JobWorkload : Workload
             await (scheduled?.WriteAsync(Draws) ?? Task.CompletedTask);
             await (discarded?.PurgeAsync(_cluster.Coverage) ?? Task.CompletedTask);
             await (
-                Draws.Next(8) switch
+                Draws.Next(10) switch
                 {
                     < 3 => RollBackAsync(),
                     < 6 => CopyAsync(),
                     6 => FlattenAsync(),
-                    _ => MoveAsync(),
+                    7 => MoveAsync(),
+                    _ => OverwriteAsync(),
                 }
             );
         }
@@ -130,6 +131,59 @@ internal sealed class JobWorkload : Workload
     {
         await _processes.InsistAsync(store => store.RollBackAsync(_disk.Name with { Snapshot = snapshot }));
         _disk.Content = [.. _snapshots[snapshot]];
+    }
+
+    // A bucket is beyond the simulator, so the steps of that job are taken here.
+    private async Task OverwriteAsync()
+    {
+        long[] wanted = _snapshots[Draws.Next(2) == 0 ? "one" : "two"];
+        var backup = new ModelBackup($"round {_round}", wanted);
+        VolumeInfo volume = (await FindAsync(_disk.Name))!;
+        string snapshot = new VolumeOverwrite(_processes.Steady.Context.Store).NameSnapshot([volume]);
+        try
+        {
+            await TakeStepsAsync(_processes.NewCommand().Context.Store);
+        }
+        catch (Exception e) when (e is ObjectDisposedException || JobProcesses.IsExpected(e))
+        {
+            _cluster.Coverage.Count("job.restore_cut_off");
+        }
+
+        VolumeInfo left = (await FindAsync(_disk.Name))!;
+        if (left.IsImporting && Draws.Next(2) == 0)
+        {
+            await _processes.InsistAsync(store => store.RollBackAsync(_disk.Name with { Snapshot = snapshot }));
+        }
+        else if (left.IsImporting || VolumeOverwrite.HasEnded(left, snapshot))
+        {
+            await _processes.InsistAsync(async store =>
+                VolumeOverwrite.HasEnded(await store.GetAsync(_disk.Name), snapshot) || await TakeStepsAsync(store)
+            );
+            Expect(
+                (await _disk.ReadAsync(snapshot)).SequenceEqual(_disk.Content),
+                $"{snapshot} lacks what was replaced"
+            );
+            _disk.Content = [.. wanted];
+        }
+
+        await _disk.ExpectAsync("after a restore in place");
+        await _processes.InsistAsync(async store =>
+        {
+            if ((await store.GetAsync(_disk.Name)).Snapshots.Find(snapshot) is not null)
+            {
+                await store.RemoveSnapshotAsync(_disk.Name with { Snapshot = snapshot });
+            }
+
+            return true;
+        });
+
+        async ValueTask<bool> TakeStepsAsync(VolumeStore store)
+        {
+            var overwrite = new VolumeOverwrite(store);
+            return await overwrite.BeginAsync(volume, backup, snapshot, default) == snapshot
+                && await overwrite.TryFillAsync(volume, backup, snapshot, default)
+                && await overwrite.TryOpenAsync(volume, backup, snapshot, _ => { }, default);
+        }
     }
 
     private async Task CopyAsync()

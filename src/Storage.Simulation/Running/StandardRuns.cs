@@ -149,6 +149,7 @@ public static class StandardRuns
                 "job.copy_cancelled",
                 "job.copy_replaced",
                 "job.ended_before_its_command",
+                "job.restore_cut_off",
                 "job.rollback_replaced",
                 "job.schedule_brought_back",
                 "job.schedule_checked",

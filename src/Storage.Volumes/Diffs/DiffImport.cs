@@ -466,17 +466,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
     private async ValueTask<VolumeSnapshot> BeginSnapshotAsync(Volume volume, string to)
     {
         VolumeInfo info = volume.Info;
-        ulong id = await store.Tags.NewSnapshotAsync(info, cancellation);
-        long now = store.Time.GetUtcNow().ToUnixTimeMilliseconds();
-        var snapshot = new VolumeSnapshot(id, to, info.Size, now, SnapshotState.Creating)
-        {
-            ParentOverlap = info.Parent?.Overlap ?? 0,
-        };
-        info = await Import.ChangeAsync(
-            volume,
-            header => header with { Snapshots = header.Snapshots.Add(snapshot) },
-            cancellation
-        );
+        VolumeSnapshot snapshot = await Import.EnterSnapshotAsync(volume, to, cancellation);
         if (_reader.Note is { } note)
         {
             await SnapshotOrigins.AddAsync(store, volume, snapshot, note.To, _doubts.Count == 0, cancellation);

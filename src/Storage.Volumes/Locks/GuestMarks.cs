@@ -48,6 +48,23 @@ public static class GuestMarks
         ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {volume.Name}");
     }
 
+    /// <summary>To be called under a command's lock when a volume gets another one's UUID, and so its sockets. A guest
+    /// may still wait at one of them, with a generation of that volume, which is smaller than the time.</summary>
+    internal static async Task BeginAnewAsync(VolumeStore store, Volume volume, CancellationToken cancellation)
+    {
+        ulong now = (ulong)store.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        ulong owner = volume.Maintenance?.Owner ?? 0;
+        await ChangeAsync(
+            store,
+            volume.Info,
+            words => [Math.Max(now, words[0]), .. words.Skip(1)],
+            owner,
+            cancellation
+        );
+        VolumeInfo marked = await store.Headers.RereadAsync(volume.Info, cancellation);
+        await RaiseGenerationAsync(store, marked, volume.Maintenance, cancellation);
+    }
+
     /// <summary>To be called before the lock is freed, so that its next owner sees the mark.</summary>
     internal static Task NoteBreakAsync(
         VolumeStore store,

@@ -41,13 +41,9 @@ internal static class FormerPlaces
     /// <summary>Adds the keys to the operation that enters a volume's name.</summary>
     public static void Enter(ObjectOperation directory, VolumeInfo volume)
     {
-        foreach (VolumePlace place in volume.FormerPlaces)
+        foreach (byte[] key in KeysOf(volume))
         {
-            directory.Add(
-                OperationCode.SetOmap,
-                key: Encoding.UTF8.GetBytes(KeyOf(place)),
-                value: VolumeDirectory.EncodeEntry(volume.Id)
-            );
+            directory.Add(OperationCode.SetOmap, key: key, value: VolumeDirectory.EncodeEntry(volume.Id));
         }
     }
 
@@ -55,9 +51,8 @@ internal static class FormerPlaces
     /// leads to the newer header then.</summary>
     public static async ValueTask ForgetAsync(VolumeStore store, VolumeInfo volume, CancellationToken cancellation)
     {
-        foreach (VolumePlace place in volume.FormerPlaces)
+        foreach (byte[] key in KeysOf(volume))
         {
-            byte[] key = Encoding.UTF8.GetBytes(KeyOf(place));
             ObjectOperation forget = new ObjectOperation()
                 .Add(OperationCode.CompareOmap, key: key, value: VolumeDirectory.EncodeEntry(volume.Id))
                 .Add(OperationCode.RemoveOmap, key: key);
@@ -75,4 +70,11 @@ internal static class FormerPlaces
             );
         }
     }
+
+    // The key of a UUID that was passed on comes and goes with those of the places.
+    private static IEnumerable<byte[]> KeysOf(VolumeInfo volume) =>
+        volume
+            .FormerPlaces.Select(KeyOf)
+            .Concat(volume.GivenUuid is { } uuid ? [UuidSuccession.KeyOf(uuid)] : [])
+            .Select(Encoding.UTF8.GetBytes);
 }

@@ -159,9 +159,21 @@ public sealed record VolumeInfo(
     internal IReadOnlyList<VolumePlace> FormerPlaces { get; init; } = [];
 
     /// <summary>Its lasting identifier. It stays when the volume is renamed, put into the trash and restored, or moved
-    /// to another pool. A clone, a copy, a restored backup and a mirror's copy each have their own. At a snapshot it is
-    /// still the volume's.</summary>
-    public Guid Uuid => VolumeUuid.Of(FormerPlaces is [var first, ..] ? first : Place, CreatedUnixMilliseconds);
+    /// to another pool. A clone, a copy and a mirror's copy each have their own. So has a restored backup, unless it
+    /// takes the place of its removed original. At a snapshot it is still the volume's.</summary>
+    public Guid Uuid => GivenUuid ?? VolumeUuid.Of(FirstPlace, CreatedUnixMilliseconds);
+
+    /// <summary>Where it was created.</summary>
+    internal VolumePlace FirstPlace => FormerPlaces is [var first, ..] ? first : Place;
+
+    /// <summary>The UUID that it has from a <see cref="UuidSuccession"/>; null if it has its first one.</summary>
+    internal Guid? GivenUuid { get; init; }
+
+    /// <summary>The UUID that it has given up while it was in the trash; null for none.</summary>
+    internal Guid? CededUuid { get; init; }
+
+    /// <summary>See <see cref="VolumeSerials"/>; null if none was set.</summary>
+    internal string? ChosenSerial { get; init; }
 
     /// <summary>Its pool and id.</summary>
     [Experimental(NoPromise.Id)]

@@ -62,8 +62,8 @@ public sealed class MirroredVolumes(VolumeStore store)
         }
     }
 
-    /// <summary>Makes an empty copy, and its namespace if there is none.</summary>
-    public async ValueTask CreateCopyAsync(VolumeInfo wanted, CancellationToken cancellation)
+    /// <summary>Makes an empty copy with its original's serial number, and its namespace if there is none.</summary>
+    public async ValueTask CreateCopyAsync(VolumeInfo wanted, CancellationToken cancellation, string? serial = null)
     {
         PoolInfo pool = await store.Directory.FindPoolAsync(wanted.Name, cancellation);
         if (!VolumeName.MayHoldVolumes(pool))
@@ -105,6 +105,10 @@ public sealed class MirroredVolumes(VolumeStore store)
                 Id = store.NewId(),
                 PoolId = pool.Id,
                 FormerPlaces = [],
+                ChosenSerial =
+                    VolumeSerials.IsValid(serial) && store.Client.Map!.Level >= FormatLevel.RestoredDisks
+                        ? serial
+                        : null,
             },
             cancellation
         );

@@ -55,6 +55,14 @@ public sealed class VolumeGuards(VolumeStore store)
             RefuseUnfinished(info);
         }
 
+        if (info.Snapshot is null && VolumeOverwrite.SnapshotOf(info) is { } replaced)
+        {
+            throw new VolumeException(
+                VolumeProblem.Interrupted,
+                $"volume {info.Name} is being restored: {VolumeOverwrite.AdviceFor(info.Name, replaced)}"
+            );
+        }
+
         if (info.IsImporting && info.Snapshot is null)
         {
             throw new VolumeException(

@@ -75,6 +75,9 @@ public sealed class VolumeHeaders(VolumeStore store)
                 ? VolumePlace.Parse(Encoding.UTF8.GetString(place))
                 : null,
             FormerPlaces = FormerPlaces.Decode(attributes.GetValueOrDefault(FormerPlaces.Attribute)),
+            GivenUuid = UuidSuccession.Decode(attributes.GetValueOrDefault(UuidSuccession.Attribute), 0),
+            CededUuid = UuidSuccession.Decode(attributes.GetValueOrDefault(UuidSuccession.Attribute), 1),
+            ChosenSerial = VolumeSerials.Decode(attributes.GetValueOrDefault(VolumeSerials.Attribute)),
             State = VolumeState.Decode(attributes),
             RollbackNote = Encoding.UTF8.GetString(attributes.GetValueOrDefault(VolumeRollbacks.NoteAttribute) ?? []),
             ShrinkingTo = VolumeResizer.DecodeShrink(attributes.GetValueOrDefault(VolumeResizer.ShrinkAttribute)),
@@ -145,6 +148,16 @@ public sealed class VolumeHeaders(VolumeStore store)
         if (info.FormerPlaces.Count > 0)
         {
             Put(header, FormerPlaces.Attribute, FormerPlaces.Encode(info.FormerPlaces));
+        }
+
+        if (info.GivenUuid is not null)
+        {
+            Put(header, UuidSuccession.Attribute, UuidSuccession.Encode(info.GivenUuid, null));
+        }
+
+        if (info.ChosenSerial is { } serial)
+        {
+            Put(header, VolumeSerials.Attribute, Encoding.ASCII.GetBytes(serial));
         }
 
         if (maker != 0)

@@ -151,6 +151,8 @@ public sealed class VolumeImport(VolumeStore store)
     /// <param name="resumes">Go on where an interrupted import of the same source has come to.</param>
     /// <param name="cancellation">Gives up; the volume then cannot be opened until this was repeated.</param>
     /// <param name="begun">Told which volume is filled, before the first piece is read; may be null.</param>
+    /// <param name="filled">Gets the locked volume when it has all data, before others can open it; may be null.
+    /// </param>
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">The name is taken.</exception>
     /// <exception cref="MalformedDataException">The volume differs from the source; the next try begins anew.
@@ -160,7 +162,8 @@ public sealed class VolumeImport(VolumeStore store)
         IImportSource source,
         bool resumes,
         CancellationToken cancellation,
-        Func<VolumeInfo, ValueTask>? begun = null
+        Func<VolumeInfo, ValueTask>? begun = null,
+        Func<Volume, ValueTask>? filled = null
     )
     {
         ImportRecord record = ImportRecord.OfImage with { Source = source.Identity };
@@ -176,56 +179,70 @@ public sealed class VolumeImport(VolumeStore store)
 
         async ValueTask<long> FillAsync(Volume volume, VolumeWrites writes)
         {
-            long unrecorded = 0;
             await (begun?.Invoke(volume.Info) ?? default);
-            await KeepLockAsync(source.ReadAsync(start, TakeAsync, cancellation));
-            await RecordAsync(source.Size);
-            try
-            {
-                await KeepLockAsync(source.CompareAsync(volume, cancellation));
-            }
-            catch (MalformedDataException)
-            {
-                await RecordAsync(null);
-                throw;
-            }
-
+            await ReadSourceAsync(volume, writes, source, record, start, cancellation);
+            await (filled?.Invoke(volume) ?? default);
             await record.WriteOriginAsync(store, volume, cancellation);
             return source.Size;
+        }
+    }
 
-            async Task TakeAsync(long offset, ReadOnlyMemory<byte> data)
+    /// <summary>Writes a source from a place on into a locked volume that has zeroes there, or a part of that source.
+    /// It notes in the record how far it has come.</summary>
+    internal async ValueTask ReadSourceAsync(
+        Volume volume,
+        VolumeWrites writes,
+        IImportSource source,
+        ImportRecord record,
+        long start,
+        CancellationToken cancellation
+    )
+    {
+        long unrecorded = 0;
+        await KeepLockAsync(source.ReadAsync(start, TakeAsync, cancellation));
+        await RecordAsync(source.Size);
+        try
+        {
+            await KeepLockAsync(source.CompareAsync(volume, cancellation));
+        }
+        catch (MalformedDataException)
+        {
+            await RecordAsync(null);
+            throw;
+        }
+
+        async Task TakeAsync(long offset, ReadOnlyMemory<byte> data)
+        {
+            if (unrecorded >= source.BytesBetweenRecords)
             {
-                if (unrecorded >= source.BytesBetweenRecords)
-                {
-                    await RecordAsync(offset);
-                    unrecorded = 0;
-                }
-
-                unrecorded += data.Length;
-                await VolumePieces.AddCopyAsync(writes, offset, data.Span.ContainsAnyExcept((byte)0) ? data : default);
+                await RecordAsync(offset);
+                unrecorded = 0;
             }
 
-            async ValueTask RecordAsync(long? reached)
+            unrecorded += data.Length;
+            await VolumePieces.AddCopyAsync(writes, offset, data.Span.ContainsAnyExcept((byte)0) ? data : default);
+        }
+
+        async ValueTask RecordAsync(long? reached)
+        {
+            await writes.EndAsync();
+            writes.ThrowIfFailed();
+            await (record with { Reached = reached }).WriteAsync(store, volume, cancellation);
+        }
+
+        async ValueTask KeepLockAsync(Task work)
+        {
+            try
             {
-                await writes.EndAsync();
-                writes.ThrowIfFailed();
-                await (record with { Reached = reached }).WriteAsync(store, volume, cancellation);
+                await WaitAsync(volume, work, cancellation);
+            }
+            finally
+            {
+                // It uses the writes and the source, which end with this method. Without the lock its writes fail.
+                await Task.WhenAny(work);
             }
 
-            async ValueTask KeepLockAsync(Task work)
-            {
-                try
-                {
-                    await WaitAsync(volume, work, cancellation);
-                }
-                finally
-                {
-                    // It uses the writes and the source, which end with this method. Without the lock its writes fail.
-                    await Task.WhenAny(work);
-                }
-
-                await work;
-            }
+            await work;
         }
     }
 
@@ -303,11 +320,14 @@ public sealed class VolumeImport(VolumeStore store)
         );
 
     /// <summary>Takes a volume's lock, and lets a function work on the volume as it is then.</summary>
+    /// <remarks>Only a <see cref="VolumeOverwrite"/> gets a volume that has a target, or that another one has
+    /// closed.</remarks>
     /// <exception cref="VolumeException">The volume is in use, or is neither whole nor being imported.</exception>
     internal async ValueTask<VolumeInfo> RunLockedAsync(
         VolumeInfo info,
         Func<Volume, ValueTask<VolumeInfo>> work,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        bool overwrites = false
     )
     {
         ulong barrier = (await store.Directory.FindPoolAsync(info.Name, cancellation)).SnapshotBarrier;
@@ -325,11 +345,17 @@ public sealed class VolumeImport(VolumeStore store)
             {
                 await store.RefreshAsync(volume, cancellation);
                 store.Guards.RefuseUnlessWhole(
-                    volume.Info.IsImporting ? volume.Info with { State = VolumeState.Idle } : volume.Info
+                    volume.Info.IsImporting && (overwrites || VolumeOverwrite.SnapshotOf(volume.Info) is null)
+                        ? volume.Info with
+                        {
+                            State = VolumeState.Idle,
+                        }
+                        : volume.Info
                 );
                 info = await work(volume);
             },
-            cancellation
+            cancellation,
+            evenIfExported: overwrites
         );
         return info;
     }
@@ -394,6 +420,37 @@ public sealed class VolumeImport(VolumeStore store)
         VolumeInfo info = await ChangeAsync(volume, now => change(now) with { State = VolumeState.Idle }, cancellation);
         await ImportRecord.RemoveAsync(store, volume, cancellation);
         return info;
+    }
+
+    /// <summary>Enters a snapshot into the header of a locked volume, as one that is being created.</summary>
+    internal async ValueTask<VolumeSnapshot> EnterSnapshotAsync(
+        Volume volume,
+        string name,
+        CancellationToken cancellation
+    )
+    {
+        VolumeInfo info = volume.Info;
+        ulong id = await store.Tags.NewSnapshotAsync(info, cancellation);
+        long now = store.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        var snapshot = new VolumeSnapshot(id, name, info.Size, now, SnapshotState.Creating)
+        {
+            ParentOverlap = info.Parent?.Overlap ?? 0,
+        };
+        await ChangeAsync(
+            volume,
+            header =>
+                header.Snapshots.Find(name) is null
+                    ? header with
+                    {
+                        Snapshots = header.Snapshots.Add(snapshot),
+                    }
+                    : throw new VolumeException(
+                        VolumeProblem.Exists,
+                        $"snapshot {info.Name with { Snapshot = name }} exists"
+                    ),
+            cancellation
+        );
+        return snapshot;
     }
 
     /// <summary>Changes the header of a locked volume.</summary>

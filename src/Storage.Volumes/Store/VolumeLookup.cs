@@ -25,12 +25,47 @@ public sealed class VolumeLookup(VolumeStore store)
     /// <returns>Null if there is no such volume.</returns>
     /// <exception cref="VolumeException">Several volumes claim it.</exception>
     /// <exception cref="SilentPoolException">It may have moved to a pool that does not answer.</exception>
-    public async ValueTask<FoundVolume?> FindAsync(Guid uuid, CancellationToken cancellation) =>
-        VolumeUuid.OriginOf(uuid) is { } origin
-        && await FindAsync(origin, cancellation) is { } found
-        && found.Info.Uuid == uuid
-            ? found
-            : null;
+    public async ValueTask<FoundVolume?> FindAsync(Guid uuid, CancellationToken cancellation)
+    {
+        if (VolumeUuid.OriginOf(uuid) is null)
+        {
+            return null;
+        }
+
+        try
+        {
+            if (await FindOriginalAsync(uuid, cancellation) is { } original)
+            {
+                return original;
+            }
+        }
+        catch (Exception e)
+            when (e is SilentPoolException or ObjectOperationException { Result: ResultCode.NotPermitted })
+        {
+            // An heir must not depend on the place of its original.
+            if (await FindHeirsAsync(uuid, needsAll: false, cancellation) is [var only])
+            {
+                return only;
+            }
+
+            throw;
+        }
+
+        // Two have it only while they race for it, and neither can be opened then.
+        return (await FindHeirsAsync(uuid, needsAll: false, cancellation)).FirstOrDefault();
+    }
+
+    /// <summary>Finds every volume that has a UUID.</summary>
+    /// <exception cref="SilentPoolException">A pool does not answer.</exception>
+    internal async ValueTask<IEnumerable<FoundVolume>> FindAllAsync(Guid uuid, CancellationToken cancellation)
+    {
+        using var round = new PoolRound(store);
+        FoundVolume? original = await round.Store.Lookup.FindOriginalAsync(uuid, cancellation);
+        return (await FindHeirsAsync(uuid, needsAll: true, cancellation))
+            .Append(original)
+            .OfType<FoundVolume>()
+            .DistinctBy(volume => volume.Info.Place);
+    }
 
     /// <summary>Finds a volume by a pool and id that it has, or had before a move.</summary>
     /// <returns>Null if there is no such volume.</returns>
@@ -63,13 +98,42 @@ public sealed class VolumeLookup(VolumeStore store)
         return await FindMovedAsync(place, cancellation);
     }
 
+    private async ValueTask<FoundVolume?> FindOriginalAsync(Guid uuid, CancellationToken cancellation) =>
+        VolumeUuid.OriginOf(uuid) is { } origin
+        && await FindAsync(origin, cancellation) is { } found
+        && found.Info.Uuid == uuid
+            ? found
+            : null;
+
+    private async Task<List<FoundVolume>> FindHeirsAsync(Guid uuid, bool needsAll, CancellationToken cancellation)
+    {
+        ClusterMap map = await store.Client.ConfirmMapAsync(cancellation);
+        if (map.Level < FormatLevel.RestoredDisks)
+        {
+            return [];
+        }
+
+        using var round = new PoolRound(store);
+        List<FoundVolume> found = await round.EachAsync(
+            map.VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool)),
+            pool => round.Store.Lookup.FindArrivedAsync(pool, UuidSuccession.KeyOf(uuid), cancellation)
+        );
+        found.RemoveAll(volume => volume.Info.Uuid != uuid);
+        if (needsAll || found.Count == 0)
+        {
+            round.ThrowIfUnread($"the volume id:{uuid}");
+        }
+
+        return found;
+    }
+
     private async Task<FoundVolume?> FindMovedAsync(VolumePlace place, CancellationToken cancellation)
     {
         ClusterMap map = await store.Client.ConfirmMapAsync(cancellation);
         using var round = new PoolRound(store);
         List<FoundVolume> answers = await round.EachAsync(
             map.VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool)),
-            pool => round.Store.Lookup.FindArrivedAsync(pool, place, cancellation)
+            pool => round.Store.Lookup.FindArrivedAsync(pool, FormerPlaces.KeyOf(place), cancellation)
         );
         FoundVolume[] found = [.. answers.DistinctBy(volume => volume.Info.Place)];
         if (found.Length == 0)
@@ -123,9 +187,9 @@ public sealed class VolumeLookup(VolumeStore store)
         )
             is not null;
 
-    private async Task<FoundVolume?> FindArrivedAsync(PoolInfo pool, VolumePlace from, CancellationToken cancellation)
+    private async Task<FoundVolume?> FindArrivedAsync(PoolInfo pool, string entered, CancellationToken cancellation)
     {
-        var key = new VolumeName(pool.Name, FormerPlaces.KeyOf(from));
+        var key = new VolumeName(pool.Name, entered);
         try
         {
             return await store.Directory.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry

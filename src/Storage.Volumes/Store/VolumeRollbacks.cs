@@ -11,7 +11,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
 {
     /// <summary>The header's attribute, a text. Beside the mark it is <see cref="NoteOfGroup"/>, if the rollback is a
     /// group's. Without the mark it is <c>finished ID</c> if a gateway has finished the last rollback, which was to the
-    /// snapshot with this id.</summary>
+    /// snapshot with this id. A <see cref="VolumeOverwrite"/> names its snapshot here.</summary>
     internal const string NoteAttribute = "rollback_note";
 
     /// <summary>Whether a gateway has finished a volume's last rollback, and that was to this snapshot.</summary>
@@ -180,7 +180,8 @@ public sealed class VolumeRollbacks(VolumeStore store)
         await store.Locks.RunLockedAsync(
             volume,
             async () => await work(volume, await store.Headers.RereadAsync(info, cancellation)),
-            cancellation
+            cancellation,
+            evenIfExported: !info.IsIdle // a restore in place has closed it, and has left it its target
         );
     }
 

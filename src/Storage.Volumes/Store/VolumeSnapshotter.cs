@@ -121,6 +121,15 @@ public sealed class VolumeSnapshotter(VolumeStore store)
                 );
             }
 
+            if (VolumeOverwrite.SnapshotOf(info) == wanted && !info.IsRemoving)
+            {
+                throw new VolumeException(
+                    VolumeProblem.InUse,
+                    $"snapshot {wanted} has what the unfinished restore of volume {volume} replaces: "
+                        + VolumeOverwrite.AdviceFor(volume, wanted)
+                );
+            }
+
             gateways ??= new GatewayWatch(store.Client, info.PoolId, store.Time, store.LockTimes);
             if (!await store.Openers.HaveAllDiedAsync(gateways, info, snapshot, cancellation))
             {

@@ -196,6 +196,7 @@ public sealed class VolumeTrash(VolumeStore store)
             async () =>
             {
                 await ReadWholeAsync();
+                await new UuidSuccession(store).ReclaimAsync(volume, trashed.Name, cancellation);
                 await MoveEntryAsync(volume, name, VolumeDirectory.EncodeEntry(trashed.Id), cancellation);
             },
             cancellation,

@@ -166,6 +166,9 @@ internal sealed class StoppedWork(TimeProvider time, Action<string> inform)
                     }
                 );
                 break;
+            case VolumeState.Importing when VolumeOverwrite.SnapshotOf(info) is { } replaced:
+                work.Add(new($"the restore of {name}", Advice: VolumeOverwrite.AdviceFor(name, replaced)));
+                break;
             case VolumeState.Importing:
                 work.Add(new($"the filling of {name}", Advice: "repeat its import, copy or restore, or remove it"));
                 break;

@@ -81,6 +81,7 @@ public sealed class VolumeModelTests : IDisposable
                 new(5, GroupAsync),
                 new(5, SendChangesAsync, InShortRun: 0),
                 new(4, BackUpAsync, InShortRun: 0),
+                new(3, RestoreInPlaceAsync),
                 new(3, MirrorAsync),
                 new(6, AttachAsync, InShortRun: 0),
                 new(6, ExportAsync),
@@ -409,6 +410,39 @@ public sealed class VolumeModelTests : IDisposable
         await _checker.RunSomehowAsync(
             new($"volume restore {source} {target} {Store}", [target], world => world.Add(target, new(image)))
         );
+    }
+
+    // The snapshots' names are not known before, and a repeated command takes one more. The first has what was replaced.
+    private async Task RestoreInPlaceAsync()
+    {
+        string name = await PickAsync();
+        await _checker.RunAsync(
+            new($"volume backup create {name} --keep-last 2 {Store}", [name], world =>
+                world.Change(name, volume => volume with { HasPast = true })
+            )
+        );
+        VolumeImage image = World.Volumes[name].Head;
+        _lastBackup = (name, image);
+        await _checker.RunAsync(_commands.Resize(name, World.Volumes[name]));
+        await WriteAsync(name);
+        VolumeImage replaced = World.Volumes[name].Head;
+        await _checker.RunSomehowAsync(
+            new($"volume restore {name} --in-place {Store}", [name], world =>
+                world.Change(name, volume => volume with { Head = image })
+            )
+        );
+        string[] taken =
+        [
+            .. (await _site.JsonAsync($"volume info {name}"))["snapshots"]!
+                .AsArray()
+                .Select(snapshot => (string)snapshot!["name"]!)
+                .Where(snapshot => snapshot.StartsWith("before-restore-", StringComparison.Ordinal)),
+        ];
+        Assert.Null(await _site.CompareAsync($"{name}@{taken[0]}", replaced));
+        foreach (string snapshot in taken)
+        {
+            await _site.RunAsync($"volume snapshot rm {name}@{snapshot}");
+        }
     }
 
     private async Task MirrorAsync() => await _mirrors.MirrorAsync(await PickAsync(volume => !volume.IsInGroup));

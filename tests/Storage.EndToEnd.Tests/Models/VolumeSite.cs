@@ -183,5 +183,6 @@ internal sealed class VolumeSite(ModelRun run, string root, string data, int nbd
 
     private static bool IsKeptByTheProduct(string snapshot) =>
         snapshot.StartsWith("backup-", StringComparison.Ordinal)
+        || snapshot.StartsWith("before-restore-", StringComparison.Ordinal)
         || snapshot.StartsWith("mirror", StringComparison.Ordinal);
 }

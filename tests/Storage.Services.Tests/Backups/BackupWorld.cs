@@ -14,15 +14,16 @@ internal sealed class BackupWorld : IDisposable
 
     private readonly LoopbackServer _server;
 
-    public BackupWorld()
+    public BackupWorld(byte level = Storage.Cluster.FormatLevel.Newest)
     {
+        Cluster = new(level);
         _server = new LoopbackServer(async request =>
             await (Override?.Invoke(request) ?? Task.FromResult(Serve(request)))
         );
         Services = Cluster.NewServices();
     }
 
-    public VolumeWorld Cluster { get; } = new();
+    public VolumeWorld Cluster { get; }
 
     public ClusterServices Services { get; }
 

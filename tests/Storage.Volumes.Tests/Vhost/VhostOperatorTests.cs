@@ -75,6 +75,31 @@ public sealed class VhostOperatorTests : IDisposable
     }
 
     [Fact]
+    public void AGuestOfARemovedVolumeDoesNotWriteToItsHeirButANewGuestDoes()
+    {
+        VhostFrontEnd guest = StartAndWrite();
+        Disconnect(guest);
+        guest.Rings[0].Submit(1, Write, 0, Pattern(4096, 2));
+        _world.Run(async () =>
+        {
+            await Store.RemoveAsync(s_name);
+            await Store.CreateAsync(s_name, 1 << 20);
+            Assert.True(
+                await new UuidSuccession(Store).TryTakeAsync(
+                    await Store.OpenAsync(s_name),
+                    _export.Volume,
+                    s_name,
+                    default
+                )
+            );
+        });
+        Assert.Equal(1, guest.Connect().Start().Rings[0].Reap().Status);
+        Assert.Contains("replaced its data", _world.StateOf(_export).Problem);
+        Assert.Equal(new byte[4096], _world.Connect(_export).Start().Rings[0].Load(0, 4096));
+        StartAndWrite();
+    }
+
+    [Fact]
     public void ANewRequestDoesNotLetOlderWritesPass()
     {
         VhostFrontEnd guest = _world.Connect(_export, queues: 2).Start();

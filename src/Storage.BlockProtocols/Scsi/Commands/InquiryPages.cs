@@ -60,7 +60,7 @@ internal static class InquiryPages
         Target target = disk.Session.Target;
         ushort portal = disk.Portals.Own(TargetProtocol.Iscsi).Id;
         page.Bytes(0x01, 0x03, 0).Counted(1, target.Naa);
-        page.Bytes(0x02, 0x01, 0).Counted(1, Encoding.ASCII.GetBytes($"STORAGE {target.Serial}"));
+        page.Bytes(0x02, 0x01, 0).Counted(1, Encoding.ASCII.GetBytes($"STORAGE {target.UniqueSerial}"));
         page.Bytes(0x51, 0x94, 0, 4).Number(4, portal); // the relative target port
         page.Bytes(0x51, 0x95, 0, 4).Number(4, portal); // its group
         page.Bytes(PortName(target, portal));

@@ -33,7 +33,6 @@ internal sealed class VirtioDisk : IDisposable
     public VirtioDisk(VhostLoop home, VhostExport export, Initiator guest, SightingFile sightings)
     {
         (_home, IsReadOnly) = (home, export.IsReadOnly);
-        Serial = Encoding.ASCII.GetBytes(DiskSerial.Of(export.Volume.ToString(), export.SnapshotId));
         _memory = NewMemory();
         Volume = new FollowedVolume(home, export, guest);
         Volume.Opened += OnOpened;
@@ -55,7 +54,8 @@ internal sealed class VirtioDisk : IDisposable
 
     public bool IsReadOnly { get; }
 
-    public byte[] Serial { get; }
+    /// <summary>The serial number, filled up with zeroes; known once the volume was opened.</summary>
+    public byte[] Serial { get; } = new byte[Volumes.VolumeSerials.Longest];
 
     /// <summary>The guest's driver sends flushes. Otherwise each change has to be durable when it ends.</summary>
     public bool GuestFlushes { get; set; }
@@ -216,6 +216,8 @@ internal sealed class VirtioDisk : IDisposable
     // A volume that has moved counts against another tenant's memory.
     private void OnOpened(VolumeSession session)
     {
+        Array.Clear(Serial);
+        Encoding.ASCII.GetBytes(Volumes.VolumeSerials.Of(session.Info), Serial);
         _memory.Close();
         _memory = NewMemory();
         _memory.ChargeTo(session.Info);

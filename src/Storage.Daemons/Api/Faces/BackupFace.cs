@@ -13,7 +13,7 @@ internal sealed class BackupFace(ApiCalls calls) : BackupApi.BackupApiBase
 
     public override Task<Job> RestoreBackup(RestoreBackupRequest request, ServerCallContext context) =>
         calls.RunAsync<RestoreBackupRequest, Job>(request, context, services =>
-            services.Jobs.Starter(services.RestoreJob)
+            services.Jobs.Starter(services.RestoreJobFor(request))
         );
 
     public override Task<Job> ImportVolume(ImportVolumeRequest request, ServerCallContext context) =>

@@ -49,4 +49,7 @@ internal sealed class VolumeFace(ApiCalls calls) : VolumeApi.VolumeApiBase
 
     public override Task<Volume> SetVolumeTier(SetVolumeTierRequest request, ServerCallContext context) =>
         calls.RunAsync<SetVolumeTierRequest, Volume>(request, context, services => services.Wishes.SetOfVolumeAsync);
+
+    public override Task<Volume> SetVolumeSerial(SetVolumeSerialRequest request, ServerCallContext context) =>
+        calls.RunAsync<SetVolumeSerialRequest, Volume>(request, context, services => services.Volumes.SetSerialAsync);
 }

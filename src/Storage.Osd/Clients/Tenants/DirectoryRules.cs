@@ -14,6 +14,7 @@ namespace Storage.Osd;
 /// .trash/ID, .kept/ID           for its own volumes, with a name in their namespace; list the trash by the tag
 /// .namespace/NAMESPACE          read; change nothing but the counter of changes
 /// .group/NAMESPACE/NAME         read, list
+/// .uuid/UUID                    read; change and remove one that leads to a volume of its own
 /// </code>
 /// </summary>
 internal static class DirectoryRules
@@ -37,6 +38,8 @@ internal static class DirectoryRules
     private static ReadOnlySpan<byte> Namespace => ".namespace/"u8;
 
     private static ReadOnlySpan<byte> Group => ".group/"u8;
+
+    private static ReadOnlySpan<byte> Uuid => ".uuid/"u8;
 
     /// <summary>Whether all steps of a tenant's operation are allowed.</summary>
     public static bool Allow(ClientOperation operation, Access wanted, TenantRights rights)
@@ -101,6 +104,7 @@ internal static class DirectoryRules
         step.Code switch
         {
             OperationCode.GetOmap or OperationCode.CompareOmap => IsInside(step.Key, grant)
+                || step.Key.StartsWith(Uuid)
                 || IsNamespace(step.Key, grant)
                 || IsOwnId(step.Key, Trash, grant, rights)
                 || IsOwnId(step.Key, Kept, grant, rights),
@@ -128,6 +132,11 @@ internal static class DirectoryRules
         {
             int at = key.IndexOf((byte)'@');
             return at > 0 && IsName(key[Creating.Length..at], grant) && IsOwnId(key[at..], "@"u8, grant, rights);
+        }
+
+        if (key.StartsWith(Uuid))
+        {
+            return TryFindGuard(earlier, key, out ReadOnlySpan<byte> entry) && IsOwnEntry(entry, grant, rights);
         }
 
         // The name of a volume that the tenant does not reach directly stays as it is.

@@ -110,7 +110,7 @@ internal static class HeaderRules
         return IsAmong(name, "maintenance command_stamp unflushed growing_to share vouched unsaved"u8)
             || IsAmong(name, "shrinking_to flattening"u8)
                 ? value.IsEmpty || (value.Length == sizeof(ulong) && value.ContainsAnyExcept((byte)0))
-            : IsAmong(name, "name former_name made_by rollback_note unsaved_entries"u8) ? IsText(value)
+            : IsAmong(name, "name former_name made_by rollback_note unsaved_entries serial"u8) ? IsText(value)
             : name.SequenceEqual("passed_over"u8) ? value.Length <= MostOpeners * sizeof(ulong)
             : IsAmong(name, "volume encryption made_of import attachments lock_wanted reservations guest_marks"u8)
                 || name.SequenceEqual("saved_keys"u8);

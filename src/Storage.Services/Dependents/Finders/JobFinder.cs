@@ -51,7 +51,7 @@ internal static class JobFinder
         job.Job.Kind switch
         {
             "backup" => CreateBackupRequest.Parser.ParseFrom(job.Record.Request).Target,
-            "restore" => RestoreBackupRequest.Parser.ParseFrom(job.Record.Request).Target,
+            "restore" or "restore-in-place" => RestoreBackupRequest.Parser.ParseFrom(job.Record.Request).Target,
             "import" => ImportVolumeRequest.Parser.ParseFrom(job.Record.Request).Target,
             _ => null,
         };
