@@ -67,7 +67,7 @@ internal static class RestoreCommands
                     return request.InPlace ? OverwriteAsync(run, request, cancellation)
                         : request.Volume.Length > 0 ? MakeAsync(run, request, cancellation)
                         : throw new OperatorException(
-                            "name the volume to make after the backup, or add --in-place to write over the one that exists."
+                            "name the new volume too, or add --in-place to write over the one that exists."
                         );
                 }
             );

@@ -9,8 +9,8 @@ using Storage.Volumes;
 namespace Storage.Services;
 
 /// <summary>The work of an <see cref="InPlaceRestoreJob"/>: leads each volume through the steps of a
-/// <see cref="VolumeOverwrite"/>. All volumes end a step before the next begins, so none is opened unless the backups of
-/// all were whole. It is created on the client's loop.</summary>
+/// <see cref="VolumeOverwrite"/>. All volumes end a step before the next begins, so none is opened unless the backups
+/// of all were whole. It is created on the client's loop.</summary>
 /// <param name="store">The volumes.</param>
 /// <param name="access">The caller and the bucket.</param>
 /// <param name="request">The job's request.</param>

@@ -32,7 +32,7 @@ internal sealed class RestoredIdentity(
     private bool IsAskedFor => request.Identifiers is not ("" or New);
 
     // A driver that repeats the deletion of the claim's volume would delete the heir.
-    private bool IsOfClaim => content.Notes?.ContainsKey(InheritedNotes.Claim) is true;
+    private bool IsOfClaim => content.Notes?.Keys.Any(InheritedNotes.IsOfDriver) is true;
 
     /// <summary>Checks the request's choice of identifiers.</summary>
     /// <exception cref="ServiceException">It is not valid, or names a UUID and is not an operator's.</exception>

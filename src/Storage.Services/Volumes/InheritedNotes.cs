@@ -24,6 +24,9 @@ public static class InheritedNotes
             Printable(notes.GetValueOrDefault(FileSystem, ""))
         );
 
+    /// <summary>Whether the CSI driver has written the note with this key.</summary>
+    internal static bool IsOfDriver(string key) => key.StartsWith(OfDriver, StringComparison.Ordinal);
+
     /// <summary>Chooses the notes for a new volume.</summary>
     /// <param name="notes">Those of the source.</param>
     /// <param name="isOriginal">It is restored under its own name, and so it is still that claim's volume.</param>
@@ -33,7 +36,7 @@ public static class InheritedNotes
         // Some more give rights to others or steer a mirror, which the new volume's owner has to decide anew.
         Dictionary<string, string> kept = notes
             .Where(note =>
-                note.Key.StartsWith(OfDriver, StringComparison.Ordinal)
+                IsOfDriver(note.Key)
                     ? note.Key is FileSystem or OfFormerClaim or OfFormerClaim + "-namespace"
                     : note.Key != CloneService.ReadersNote && !PoolMirrors.IsOwnNote(note)
             )

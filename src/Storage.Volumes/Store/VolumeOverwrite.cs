@@ -131,32 +131,38 @@ public sealed class VolumeOverwrite(VolumeStore store)
         IImportSource source,
         string snapshot,
         CancellationToken cancellation
-    ) => TryStepAsync(info, snapshot, cancellation, async (volume, earlier) =>
-        {
-            if (earlier is not null && earlier.Source != source.Identity)
+    ) =>
+        TryStepAsync(
+            info,
+            snapshot,
+            async (volume, earlier) =>
             {
-                return false;
-            }
+                if (earlier is not null && earlier.Source != source.Identity)
+                {
+                    return false;
+                }
 
-            if (earlier?.Reached is null)
-            {
-                await EraseAsync(volume, source, RecordOf(source, snapshot), cancellation);
-            }
+                if (earlier?.Reached is null)
+                {
+                    await EraseAsync(volume, source, RecordOf(source, snapshot), cancellation);
+                }
 
-            if (earlier?.To != KeepingKeys)
-            {
-                await Import.WriteAsync(volume, FillAsync, cancellation);
-            }
+                if (earlier?.To != KeepingKeys)
+                {
+                    await Import.WriteAsync(volume, FillAsync, cancellation);
+                }
 
-            return true;
+                return true;
 
-            async ValueTask<long> FillAsync(VolumeWrites writes)
-            {
-                ImportRecord record = RecordOf(source, snapshot);
-                await Import.ReadSourceAsync(volume, writes, source, record, earlier?.Reached ?? 0, cancellation);
-                return volume.Size;
-            }
-        });
+                async ValueTask<long> FillAsync(VolumeWrites writes)
+                {
+                    ImportRecord record = RecordOf(source, snapshot);
+                    await Import.ReadSourceAsync(volume, writes, source, record, earlier?.Reached ?? 0, cancellation);
+                    return volume.Size;
+                }
+            },
+            cancellation
+        );
 
     /// <summary>Gives a filled volume the source's size, and opens it to others. An encrypted volume keeps its present
     /// passphrases if they open the source's data.</summary>
@@ -172,34 +178,40 @@ public sealed class VolumeOverwrite(VolumeStore store)
         string snapshot,
         Action<string> notice,
         CancellationToken cancellation
-    ) => TryStepAsync(info, snapshot, cancellation, async (volume, record) =>
-        {
-            if (record is null || (record.Source, record.Reached) != (source.Identity, source.Size))
+    ) =>
+        TryStepAsync(
+            info,
+            snapshot,
+            async (volume, record) =>
             {
-                return false;
-            }
+                if (record is null || (record.Source, record.Reached) != (source.Identity, source.Size))
+                {
+                    return false;
+                }
 
-            if (volume.Info.DataOffset > 0 && !await TryKeepKeysAsync(volume, record, cancellation))
-            {
-                notice($"volume {info.Name} has the passphrases of the backup now; its former ones do not open it");
-            }
+                if (volume.Info.DataOffset > 0 && !await TryKeepKeysAsync(volume, record, cancellation))
+                {
+                    notice($"volume {info.Name} has the passphrases of the backup now; its former ones do not open it");
+                }
 
-            // Only now: the room that a smaller volume gives free in its namespace may be needed for a rollback.
-            await Import.SetSizeAsync(volume, source.Size, cancellation);
-            await record.WriteOriginAsync(store, volume, cancellation);
-            await Import.EndAsync(
-                volume,
-                now =>
-                    now with
-                    {
-                        ShrinkingTo = null,
-                        ShareGeneration = now.NextShareGeneration,
-                        RollbackNote = Ended + snapshot,
-                    },
-                cancellation
-            );
-            return true;
-        });
+                // Only now: the room that a smaller volume gives free in its namespace may be needed for a rollback.
+                await Import.SetSizeAsync(volume, source.Size, cancellation);
+                await record.WriteOriginAsync(store, volume, cancellation);
+                await Import.EndAsync(
+                    volume,
+                    now =>
+                        now with
+                        {
+                            ShrinkingTo = null,
+                            ShareGeneration = now.NextShareGeneration,
+                            RollbackNote = Ended + snapshot,
+                        },
+                    cancellation
+                );
+                return true;
+            },
+            cancellation
+        );
 
     /// <summary>Whether the overwrite that took this snapshot has changed the volume's data.</summary>
     public async ValueTask<bool> HasChangedAsync(VolumeInfo info, string snapshot, CancellationToken cancellation) =>
@@ -209,19 +221,24 @@ public sealed class VolumeOverwrite(VolumeStore store)
     /// <summary>Takes <see cref="BeginAsync"/> back, also a part of it, unless the data has changed since.</summary>
     public async ValueTask UndoAsync(VolumeInfo info, string snapshot, CancellationToken cancellation)
     {
-        bool isUndone = await TryStepAsync(info, snapshot, cancellation, async (volume, record) =>
-        {
-            if (record is null)
+        bool isUndone = await TryStepAsync(
+            info,
+            snapshot,
+            async (volume, record) =>
             {
-                await Import.ChangeAsync(
-                    volume,
-                    now => now with { State = VolumeState.Idle, RollbackNote = "" },
-                    cancellation
-                );
-            }
+                if (record is null)
+                {
+                    await Import.ChangeAsync(
+                        volume,
+                        now => now with { State = VolumeState.Idle, RollbackNote = "" },
+                        cancellation
+                    );
+                }
 
-            return record is null;
-        });
+                return record is null;
+            },
+            cancellation
+        );
         info = await store.Headers.RereadAsync(info, cancellation);
         if (info.Snapshots.Find(snapshot) is { } taken && (isUndone || taken.State != SnapshotState.Ready))
         {
@@ -239,8 +256,8 @@ public sealed class VolumeOverwrite(VolumeStore store)
     private async ValueTask<bool> TryStepAsync(
         VolumeInfo info,
         string snapshot,
-        CancellationToken cancellation,
-        Func<Volume, ImportRecord?, ValueTask<bool>> step
+        Func<Volume, ImportRecord?, ValueTask<bool>> step,
+        CancellationToken cancellation
     )
     {
         // Without the mark a guest may have the volume, and the lock would be refused.

@@ -412,7 +412,7 @@ public sealed class VolumeModelTests : IDisposable
         );
     }
 
-    // The snapshots' names are not known before, and a repeated command takes one more. The first has what was replaced.
+    // The snapshots' names are not known before, and a repeat takes one more. The first has what was replaced.
     private async Task RestoreInPlaceAsync()
     {
         string name = await PickAsync();

@@ -4,7 +4,6 @@ using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Messaging;
 using Storage.Reactor;
-using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Tools;
 using Storage.Volumes;
 using Xunit;

@@ -2,7 +2,6 @@ using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Gateway;
-using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Tools;
 using Storage.Volumes;
 using Xunit;
