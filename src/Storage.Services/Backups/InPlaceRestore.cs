@@ -60,16 +60,8 @@ internal sealed class InPlaceRestore(
     /// <summary>Takes the snapshots, and closes the volumes.</summary>
     public Task BeginAsync(FillState state, JobRun run) =>
         WithEachAsync(state, run, RetryPolicy.Brief, async (part, volume, source) =>
-        {
-            part.Snapshot = await _overwrite.BeginAsync(volume, source, part.Snapshot, cancellation);
-            if (volume.Targets.Contains(0))
-            {
-                run.Caller.Warn(
-                    $"volume {volume.Name} keeps its iSCSI or NVMe target. No host is connected, but one that still "
-                        + "has the disk mounted must unmount it before it connects again"
-                );
-            }
-        });
+            part.Snapshot = await _overwrite.BeginAsync(volume, source, part.Snapshot, cancellation)
+        );
 
     /// <summary>Replaces the data of all volumes, and then opens them.</summary>
     public async Task<RestoredVolumes> RunAsync(FillState state, JobRun run)

@@ -320,8 +320,7 @@ public sealed class VolumeImport(VolumeStore store)
         );
 
     /// <summary>Takes a volume's lock, and lets a function work on the volume as it is then.</summary>
-    /// <remarks>Only a <see cref="VolumeOverwrite"/> gets a volume that has a target, or that another one has
-    /// closed.</remarks>
+    /// <remarks>Only a <see cref="VolumeOverwrite"/> gets a volume that another one has closed.</remarks>
     /// <exception cref="VolumeException">The volume is in use, or is neither whole nor being imported.</exception>
     internal async ValueTask<VolumeInfo> RunLockedAsync(
         VolumeInfo info,
@@ -354,8 +353,7 @@ public sealed class VolumeImport(VolumeStore store)
                 );
                 info = await work(volume);
             },
-            cancellation,
-            evenIfExported: overwrites
+            cancellation
         );
         return info;
     }

@@ -90,7 +90,8 @@ public sealed class VolumeOverwrite(VolumeStore store)
     /// <param name="snapshot">The name for a new snapshot; see <see cref="NameSnapshot"/>.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The snapshot's name.</returns>
-    /// <exception cref="VolumeException">As <see cref="CheckAsync"/>, or the volume is open or attached.</exception>
+    /// <exception cref="VolumeException">As <see cref="CheckAsync"/>, or the volume is open, attached or
+    /// exported.</exception>
     public async ValueTask<string> BeginAsync(
         VolumeInfo info,
         IImportSource source,

@@ -180,8 +180,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
         await store.Locks.RunLockedAsync(
             volume,
             async () => await work(volume, await store.Headers.RereadAsync(info, cancellation)),
-            cancellation,
-            evenIfExported: !info.IsIdle // a restore in place has closed it, and has left it its target
+            cancellation
         );
     }
 

@@ -136,21 +136,40 @@ public sealed class InPlaceRestoreTests : IDisposable
             Assert.Equal(["repeat", "rollback", "takeover"], ways.Order());
         });
 
+    // A host may have the disk mounted while it has no connection.
     [Fact]
-    public void ADamagedBackupLeavesTheVolumeToARollbackWhichItsTargetDoesNotHinder() =>
+    public void AnExportedVolumeIsRefusedAndItsTargetComesBackUnderItsName() =>
         Run(async () =>
         {
             await CreateAsync("pool/disk", 1);
             await _world.BackUpAsync("pool/disk");
-            await WriteAsync("pool/disk", Chunk, 2);
-            byte[] replaced = await ReadAsync("pool/disk");
             var target = new AddTargetRequest
             {
                 Volume = "pool/disk",
                 Protocol = "iscsi",
                 Hosts = { "iqn.2004-10.com.example:a" },
             };
-            await Services.Targets.AddAsync(target, Caller.Self, default);
+            BlockTarget before = await Services.Targets.AddAsync(target, Caller.Self, default);
+            List<string> snapshots = await _world.Cluster.SnapshotsAsync("disk");
+            Assert.Contains(
+                "storage target rm pool/disk",
+                await FailsAsync(ErrorCode.InUse, RestoreAsync("pool/disk"))
+            );
+            Assert.Equal(snapshots, await _world.Cluster.SnapshotsAsync("disk"));
+
+            await Services.Targets.RemoveAsync(new() { Volume = "pool/disk" }, Caller.Self, default);
+            await RestoreAsync("pool/disk");
+            Assert.Equal(before.Name, (await Services.Targets.AddAsync(target, Caller.Self, default)).Name);
+        });
+
+    [Fact]
+    public void ADamagedBackupLeavesTheVolumeToARollback() =>
+        Run(async () =>
+        {
+            await CreateAsync("pool/disk", 1);
+            await _world.BackUpAsync("pool/disk");
+            await WriteAsync("pool/disk", Chunk, 2);
+            byte[] replaced = await ReadAsync("pool/disk");
             _world.Objects.TryRemove(
                 _world.Objects.Keys.First(key => key.StartsWith("chunks/", StringComparison.Ordinal)),
                 out _
@@ -171,7 +190,6 @@ public sealed class InPlaceRestoreTests : IDisposable
             );
             await Store.RollBackAsync(Name($"disk@{closed.BeforeRestore}"));
             Assert.Equal(replaced, await ReadAsync("pool/disk"));
-            Assert.True((await Store.GetAsync(Name("disk"))).Targets.Contains(0));
         });
 
     [Fact]
