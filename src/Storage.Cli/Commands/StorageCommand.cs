@@ -51,6 +51,7 @@ internal static class StorageCommand
         ("volume", VolumeCommands.Build),
         ("mapper", NativeCommand.IsRunning ? null : VolumeMapCommands.MapperGroup),
         ("csi", NativeCommand.IsRunning ? null : Kubernetes.CsiCommands.Build),
+        ("libvirt", NativeCommand.IsRunning ? null : Libvirt.LibvirtCommands.Build),
         ("nbd", NativeCommand.IsRunning ? null : NbdVerbs.Build),
         ("s3", S3Commands.Build),
         ("incident", NativeCommand.IsRunning ? null : IncidentCommands.Build),
