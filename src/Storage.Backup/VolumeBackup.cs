@@ -53,6 +53,12 @@ public sealed record BackupName(string Volume, DateTimeOffset Time, uint Session
         string.Create(CultureInfo.InvariantCulture, $"{Volume}@{Time:yyyy-MM-ddTHH:mm:ss}Z");
 }
 
+/// <summary>What became of the request to freeze a guest for a backup's snapshot.</summary>
+/// <param name="State">A word such as <c>frozen</c> or <c>failed</c>.</param>
+/// <param name="Guest">The guest's name; null if it is not known.</param>
+/// <param name="Reason">Why the freeze has failed; null if it has not.</param>
+public sealed record BackupFreeze(string? State, string? Guest, string? Reason);
+
 /// <summary>What a backup holds: JSON in the object that <see cref="BackupName"/> names.</summary>
 public sealed record VolumeBackup
 {
@@ -98,6 +104,9 @@ public sealed record VolumeBackup
 
     /// <summary>The volume's notes when the backup was made; null for none.</summary>
     public IReadOnlyDictionary<string, string>? Notes { get; init; }
+
+    /// <summary>What became of the freeze of its guest; null if none was asked for.</summary>
+    public BackupFreeze? Freeze { get; init; }
 
     /// <summary>Bytes that were read of the volume for it.</summary>
     public long ReadBytes { get; init; }

@@ -226,6 +226,9 @@ public static class FormatLevel
     /// A backup may be restored in place, which they would neither finish nor guard.</summary>
     public const byte RestoredDisks = NamedLosses;
 
+    /// <summary>Jobs and schedules may freeze guests; older gateways would run them without that.</summary>
+    public const byte Freezes = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

@@ -48,6 +48,9 @@ public sealed class ServiceContext
     /// <summary>The pace and the limits of schedules.</summary>
     public ScheduleOptions Schedules { get; init; } = new();
 
+    /// <summary>The time limits of freezes.</summary>
+    public FreezeOptions Freezes { get; init; } = new();
+
     /// <summary>The client on the loop.</summary>
     public IObjectClient Client => Store.Client;
 

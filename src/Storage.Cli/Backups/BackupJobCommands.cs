@@ -38,6 +38,7 @@ internal static class BackupJobCommands
         };
         return verb.WithBucket()
             .WithRetention()
+            .WithFreeze()
             .Does(
                 (run, cancellation) =>
                     BackUpAsync(run, new() { Volumes = { run.Get(names) }, All = run.Get(all) ?? "" }, cancellation)
@@ -58,6 +59,7 @@ internal static class BackupJobCommands
         };
         return verb.WithBucket()
             .WithRetention()
+            .WithFreeze()
             .Does((run, cancellation) => BackUpAsync(run, new() { Group = run.Get(name) }, cancellation));
     }
 
@@ -74,6 +76,7 @@ internal static class BackupJobCommands
     {
         DirectBucket? bucket = Bucket(run);
         (request.Target, request.Keep) = (BackupOptions.Target(run), BackupOptions.Retention(run));
+        (request.Freeze, request.RequireFreeze) = FreezeFlags.Read(run);
         var made = new List<Contracts.Backup>();
         Job? job = null;
         try
@@ -108,6 +111,7 @@ internal static class BackupJobCommands
                 Progress.ClearLine();
                 run.Out.WriteLine(
                     $"{backup.Name}: {Amount.Bytes(backup.ReadBytes)} read, {Amount.Bytes(backup.AddedBytes)} added"
+                        + FreezeFlags.Note(backup.Freeze)
                 );
             }
         }

@@ -72,7 +72,7 @@ internal static class VolumeBackupCommands
     {
         string[] columns = ["BACKUP", ">SIZE", ">READ", ">ADDED", "CLAIM", "FILE SYSTEM"];
         int count = backups.Any(backup => InheritedNotes.UseOf(backup.Notes) != ("", "")) ? columns.Length : 4;
-        Table table = Terminal.Table(columns[..count]);
+        Table table = Terminal.Table([.. columns[..count], "FROZEN"]);
         foreach (Contracts.Backup backup in backups)
         {
             (string claim, string fileSystem) = InheritedNotes.UseOf(backup.Notes);
@@ -85,7 +85,7 @@ internal static class VolumeBackupCommands
                 claim,
                 fileSystem,
             ];
-            table.Row(cells[..count]);
+            table.Row([.. cells[..count], FreezeResults.InWords(backup.Freeze)]);
         }
 
         return table;

@@ -68,6 +68,7 @@ internal static class ScheduleCommands
             replace,
         }
             .WithRetention()
+            .WithFreeze()
             .Does(
                 async (run, cancellation) =>
                 {
@@ -83,6 +84,7 @@ internal static class ScheduleCommands
                         Keep = BackupOptions.Retention(run),
                         Replace = run.Get(replace),
                     };
+                    (request.Freeze, request.RequireFreeze) = FreezeFlags.Read(run);
                     SetInterval(request, run.Get(every));
                     Schedule made = await run.CallAsync(
                         (services, caller) => services.Schedules.CreateAsync(request, caller, cancellation),
@@ -174,7 +176,10 @@ internal static class ScheduleCommands
         Table table = Terminal.Table("NAME", "WHAT", ">EVERY", "KEEPS", "LAST", "NEXT", ">MISSED", "STATE");
         foreach (Schedule one in schedules)
         {
-            string state = one.State + (one.HasError ? $": {one.Error}" : "");
+            string state =
+                one.State
+                + (one.HasError ? $": {one.Error}" : "")
+                + (one.HasNotFrozen ? $"; not frozen: {one.NotFrozen}" : "");
             table.Row(
                 one.Name,
                 What(one),
@@ -191,7 +196,7 @@ internal static class ScheduleCommands
     }
 
     private static string What(Schedule schedule) =>
-        $"{schedule.Kind} of {(schedule.HasGroup ? "group " + schedule.Group : schedule.Volume)}"
+        $"{(schedule.Freeze ? "frozen " : "")}{schedule.Kind} of {(schedule.HasGroup ? "group " + schedule.Group : schedule.Volume)}"
         + (schedule.HasTarget ? $" to {schedule.Target}" : "");
 
     private static string Every(Schedule schedule) =>

@@ -8,7 +8,13 @@ namespace Storage.Cli.Libvirt;
 internal static class LibvirtCommands
 {
     public static Command Build() =>
-        StorageCommand.Group("libvirt", "Gives volumes to the libvirt guests of this machine.");
+        StorageCommand.Group(
+            "libvirt",
+            "Gives volumes to the libvirt guests of this machine.",
+            AgentCommands.Agent(),
+            AgentCommands.Hold(),
+            AgentCommands.Thaw()
+        );
 
     /// <summary>Makes a command that names no cluster use that of <c>libvirt setup</c>, if there was one.</summary>
     public static void UseClusterOfSetup(Invocation run)

@@ -185,31 +185,59 @@ internal static class VolumeGroupCommands
         {
             name,
             remove,
-        }.Does(
-            async (run, cancellation) =>
-            {
-                var wanted = VolumeName.Parse(run.Get(name));
-                Group group = await run.CallAsync(
-                    async (services, caller) =>
+        }
+            .WithFreeze()
+            .Does(
+                async (run, cancellation) =>
+                {
+                    var wanted = VolumeName.Parse(run.Get(name));
+                    (bool freeze, bool require) = FreezeFlags.Read(run);
+                    if (run.Get(remove) && (freeze || require))
                     {
-                        if (run.Get(remove))
-                        {
-                            var request = new RemoveGroupSnapshotRequest { Snapshot = run.Get(name), MustExist = true };
-                            await services.Groups.RemoveSnapshotAsync(request, caller, cancellation);
-                        }
-                        else
-                        {
-                            var request = new CreateGroupSnapshotRequest { Snapshot = run.Get(name), Exclusive = true };
-                            await services.Groups.CreateSnapshotAsync(request, caller, cancellation);
-                        }
+                        throw new OperatorException("--remove freezes no guest: leave the freeze out.");
+                    }
 
-                        return await services.Groups.GetAsync(new() { Group = run.Get(name) }, caller, cancellation);
-                    },
-                    cancellation
-                );
-                run.Print(group, $"snapshot {wanted} {(run.Get(remove) ? "removed" : "taken")}");
-            }
-        );
+                    IEnumerable<GroupSnapshotMember> members = [];
+                    Group group = await run.CallAsync(
+                        async (services, caller) =>
+                        {
+                            if (run.Get(remove))
+                            {
+                                var request = new RemoveGroupSnapshotRequest
+                                {
+                                    Snapshot = run.Get(name),
+                                    MustExist = true,
+                                };
+                                await services.Groups.RemoveSnapshotAsync(request, caller, cancellation);
+                            }
+                            else
+                            {
+                                var request = new CreateGroupSnapshotRequest
+                                {
+                                    Snapshot = run.Get(name),
+                                    Exclusive = true,
+                                };
+                                (request.Freeze, request.RequireFreeze) = (freeze, require);
+                                members = (
+                                    await services.Groups.CreateSnapshotAsync(request, caller, cancellation)
+                                ).Members;
+                            }
+
+                            return await services.Groups.GetAsync(
+                                new() { Group = run.Get(name) },
+                                caller,
+                                cancellation
+                            );
+                        },
+                        cancellation
+                    );
+                    run.Print(
+                        group,
+                        $"snapshot {wanted} {(run.Get(remove) ? "removed" : "taken")}"
+                            + string.Concat(members.Select(one => FreezeFlags.Note(one.Freeze)).Distinct())
+                    );
+                }
+            );
     }
 
     private static Verb RollBack()

@@ -33,21 +33,28 @@ internal static class VolumeSnapshotCommands
             "create",
             "Takes a snapshot. What was written before is in it, what is written after is not; nobody has to stop "
                 + "writing.",
-            "storage volume snapshot create vm1@monday"
+            "storage volume snapshot create vm1@monday",
+            "storage volume snapshot create vm1@monday --freeze"
         )
         {
             name,
-        }.Does(
-            async (run, cancellation) =>
-            {
-                var request = new CreateSnapshotRequest { Snapshot = run.Get(name), Exclusive = true };
-                Volume snapshot = await run.CallAsync(
-                    (services, caller) => services.Snapshots.CreateAsync(request, caller, cancellation),
-                    cancellation
-                );
-                run.Print(snapshot, $"snapshot {run.Get(name)} taken");
-            }
-        );
+        }
+            .WithFreeze()
+            .Does(
+                async (run, cancellation) =>
+                {
+                    var request = new CreateSnapshotRequest { Snapshot = run.Get(name), Exclusive = true };
+                    (request.Freeze, request.RequireFreeze) = FreezeFlags.Read(run);
+                    Volume snapshot = await run.CallAsync(
+                        (services, caller) => services.Snapshots.CreateAsync(request, caller, cancellation),
+                        cancellation
+                    );
+                    FreezeResult? freeze = snapshot
+                        .Snapshots.FirstOrDefault(one => one.Id == snapshot.SnapshotId)
+                        ?.Freeze;
+                    run.Print(snapshot, $"snapshot {run.Get(name)} taken{FreezeFlags.Note(freeze)}");
+                }
+            );
     }
 
     private static Verb List()
@@ -72,15 +79,20 @@ internal static class VolumeSnapshotCommands
                     page => page.NextPageToken,
                     cancellation
                 );
-                Table table = Terminal.Table("NAME", ">SIZE", "TAKEN", ">ID");
+                string[] columns = ["NAME", ">SIZE", "TAKEN", ">ID", "FROZEN"];
+                int count = snapshots.Exists(snapshot => snapshot.Freeze is not null) ? columns.Length : 4;
+                Table table = Terminal.Table(columns[..count]);
                 foreach (Snapshot snapshot in snapshots)
                 {
-                    table.Row(
+                    object[] cells =
+                    [
                         snapshot.Name + VolumeOutput.SnapshotNote(snapshot.State),
                         Amount.Bytes(snapshot.Size),
                         snapshot.Created,
-                        snapshot.Id
-                    );
+                        snapshot.Id,
+                        FreezeResults.InWords(snapshot.Freeze),
+                    ];
+                    table.Row(cells[..count]);
                 }
 
                 run.Print(snapshots, console => console.Write(table));

@@ -113,6 +113,19 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode ScheduleNotFrozen { get; } =
+        s_gateways.Warning(
+            "SCHEDULE_NOT_FROZEN",
+            """
+            The last run of a schedule could not [freeze a guest](../use/backups.md#freeze-the-guest), so its snapshot
+            or backup is only crash-consistent.
+            """,
+            """
+            The details name the cause. Usually the guest lacks `qemu-guest-agent`, or `storage-libvirt.service` does
+            not run on its hypervisor. The next run that freezes ends the warning.
+            """
+        );
+
     public static HealthCode ProtectionLapsed { get; } =
         s_gateways.Warning(
             "PROTECTION_LAPSED",

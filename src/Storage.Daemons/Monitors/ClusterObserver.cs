@@ -316,6 +316,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             {
                 Missed = [.. found.SelectMany(pool => pool.Missed)],
                 Failed = [.. found.SelectMany(pool => pool.Failed)],
+                NotFrozen = [.. found.SelectMany(pool => pool.NotFrozen)],
             };
         }
     }

@@ -11,7 +11,12 @@ internal static class BackupButtons
 
     public static IReadOnlyList<Button> All { get; } =
     [
-        new("volume backup create", Privilege.Volumes, "{volume} --target={target} --detach", CreateAsync),
+        new(
+            "volume backup create",
+            Privilege.Volumes,
+            "{volume} --target={target} --freeze? --require-freeze? --detach",
+            CreateAsync
+        ),
         new("volume restore", Privilege.Volumes, "{backup} {+name} --target={target} --detach", RestoreAsync),
         new("volume restore --in-place", Privilege.Volumes, "!{backup} --target={target} --detach", OverwriteAsync)
         {
@@ -50,6 +55,7 @@ internal static class BackupButtons
     private static async Task<string> CreateAsync(ChangeRun run)
     {
         var request = new CreateBackupRequest { Target = run.Change.Option("target"), Volumes = { run.Subject } };
+        (request.Freeze, request.RequireFreeze) = (run.Change.Has("freeze"), run.Change.Has("require-freeze"));
         return Tell(await run.CallAsync(all => all.Jobs.StartAsync(all.BackupJob, request, run.Caller, default)));
     }
 

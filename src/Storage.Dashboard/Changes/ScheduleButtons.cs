@@ -13,7 +13,8 @@ internal static class ScheduleButtons
             "schedule create",
             Privilege.Volumes,
             "{name} --volume={volume}? --group={group}? --target={target}? --every={every} --at={at}? "
-                + "--time-zone={zone}? --keep-last={last}? --keep-daily={daily}? --keep-weekly={weekly}?",
+                + "--time-zone={zone}? --keep-last={last}? --keep-daily={daily}? --keep-weekly={weekly}? "
+                + "--freeze? --require-freeze?",
             CreateAsync
         ),
         new("schedule rm", Privilege.Volumes, "!{schedule}", async run =>
@@ -46,6 +47,8 @@ internal static class ScheduleButtons
             At = form.FindOption("at") ?? "",
             TimeZone = form.FindOption("time-zone") ?? "",
             Keep = keep,
+            Freeze = form.Has("freeze"),
+            RequireFreeze = form.Has("require-freeze"),
         };
         Schedule made = await run.CallAsync(all => all.Schedules.CreateAsync(request, run.Caller, default));
         return $"schedule {made.Name} takes its next {made.Kind} at {made.NextRun}";

@@ -25,7 +25,12 @@ internal static class VolumeButtons
         new("volume qos", Privilege.Volumes, "{volume} --iops={iops} --bandwidth={bandwidth}", LimitAsync),
         new("volume rm", Privilege.Volumes, "!{*volume} --with-snapshots", RemoveAsync),
         new("volume clone", Privilege.Volumes, "{snapshot} {+name}", CloneAsync),
-        new("volume snapshot create", Privilege.Volumes, "{*volume}@{name}", TakeSnapshotAsync),
+        new(
+            "volume snapshot create",
+            Privilege.Volumes,
+            "{*volume}@{name} --freeze? --require-freeze?",
+            TakeSnapshotAsync
+        ),
         new("volume snapshot rm", Privilege.Volumes, "!{snapshot}", RemoveSnapshotAsync),
         new("volume snapshot rollback", Privilege.Volumes, "!{snapshot}", RollBackAsync),
         new("volume trash restore", Privilege.Volumes, "{volume}", RestoreAsync),
@@ -146,6 +151,7 @@ internal static class VolumeButtons
     private static async Task<string> TakeSnapshotAsync(ChangeRun run)
     {
         var request = new CreateSnapshotRequest { Snapshot = run.Subject, Exclusive = true };
+        (request.Freeze, request.RequireFreeze) = (run.Change.Has("freeze"), run.Change.Has("require-freeze"));
         await run.CallAsync(all => all.Snapshots.CreateAsync(request, run.Caller, default));
         return $"snapshot {run.Subject} taken";
     }

@@ -13,6 +13,9 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
     /// <summary>A sentence for each volume that has lost its protection.</summary>
     public IReadOnlyList<string> Lapsed { get; init; } = [];
 
+    /// <summary>A sentence for each schedule in whose last run a freeze has failed.</summary>
+    public IReadOnlyList<string> NotFrozen { get; init; } = [];
+
     /// <summary>A line for each periodic work that keeps failing, with the name of its daemon.</summary>
     public IReadOnlyList<string> Chores { get; init; } = [];
 
@@ -36,6 +39,13 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
             [.. Missed],
             "gateways run schedules, so check that one is up ('storage gateway ls'); 'storage schedule ls' shows what "
                 + "has failed"
+        );
+        HealthReport.Add(
+            findings,
+            HealthCodes.ScheduleNotFrozen,
+            "schedules have taken guests without the freeze that was asked for",
+            [.. NotFrozen],
+            "remove the cause that 'storage health --detail' names; the next run that freezes ends this warning"
         );
         HealthReport.Add(
             findings,

@@ -50,6 +50,19 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
         request = await WithNamesAsync(request, caller, cancellation);
         (List<VolumeName> named, string what) = Parse(request);
         named.ForEach(name => access.Require(BackupPlace.Of(name), Access.All));
+        if (request.Freeze || request.RequireFreeze)
+        {
+            await GuestFreezer.RequireAsync(context, named[0], cancellation);
+            if (named.Find(name => name.Snapshot is not null) is { } snapshot)
+            {
+                throw new ServiceException(
+                    ErrorCode.Invalid,
+                    $"no guest can be frozen for {snapshot}, which was taken earlier: name the volume, or leave the "
+                        + "freeze out, and the backup says whether that snapshot was frozen"
+                );
+            }
+        }
+
         if (request.Group.Length > 0)
         {
             VolumeGroup group = await context.Store.Groups.GetGroupAsync(named[0], cancellation);
@@ -92,6 +105,7 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
     )
     {
         var state = new BackupState { BeganUnixMilliseconds = context.Time.GetUtcNow().ToUnixTimeMilliseconds() };
+        state.Tag = request.Freeze || request.RequireFreeze ? (uint)context.Store.Random.Next() : 0;
         if (await WithNamesAsync(request, caller, cancellation) is { Volumes: [string only], All: "" })
         {
             VolumeInfo volume = await context.Store.GetAsync(VolumeName.Parse(only), cancellation);
@@ -123,14 +137,19 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
 
         var loop = new LoopCalls();
         var history = new BackupHistory(context.Store, cancellation);
+        var began = DateTimeOffset.FromUnixTimeMilliseconds(state.BeganUnixMilliseconds);
+        FreezeWish wish = FreezeResults.WishOf(request.Freeze, request.RequireFreeze);
+        var freezer = new GuestFreezer(run.Store, context.Freezes, run.Caller, wish)
+        {
+            Admits = disk => access.Allows(BackupPlace.Of(disk.Name), Access.All),
+        };
         CreateBackupResult result = await access.WithRepositoryAsync(
             RetryPolicy.Patient,
             repository =>
                 new BackupRun(run.Store, loop, access, repository, cancellation)
                 {
-                    ResumedJobBegan = run.IsResumed
-                        ? DateTimeOffset.FromUnixTimeMilliseconds(state.BeganUnixMilliseconds)
-                        : null,
+                    ResumedJobBegan = run.IsResumed ? began : null,
+                    Guests = wish == FreezeWish.None ? null : new GuestBackups(run.Store, freezer, began, state.Tag),
                     Made = Made,
                     Series = request.Series.Length > 0 ? request.Series : null,
                     History = history,

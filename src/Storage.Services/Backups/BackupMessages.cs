@@ -24,6 +24,8 @@ internal static class BackupMessages
             ReadBytes = content.ReadBytes,
             AddedBytes = content.AddedBytes,
             ByOperator = BackupAccess.IsOperators(content),
+            Frozen = content.Freeze?.State == FreezeResults.Frozen,
+            Freeze = content.Freeze is { } freeze ? FreezeResults.Of(freeze.State, freeze.Guest, freeze.Reason) : null,
         };
         int room = MostNoteBytes;
         foreach (

@@ -27,17 +27,33 @@ internal sealed class BackupRun(
     private readonly List<(VolumeName Volume, Exception Cause)> _failed = [];
     private readonly CreateBackupResult _result = new();
 
+    // The disks that were taken with their guests, and those of them whose guest has a disk without a backup.
+    private readonly HashSet<VolumePlace> _taken = [];
+    private readonly HashSet<string> _incomplete = [];
+    private readonly UnfrozenVolumes _unfrozen = new();
+
     /// <summary>As <see cref="SnapshotBackup.ResumedJobBegan"/>.</summary>
     public DateTimeOffset? ResumedJobBegan { get; init; }
 
     /// <summary>See <see cref="VolumeBackup.Series"/>.</summary>
     public string? Series { get; init; }
 
+    /// <summary>Takes the snapshots if guests are to be frozen; else null.</summary>
+    public GuestBackups? Guests { get; init; }
+
     /// <summary>For the retention rules.</summary>
     public required BackupHistory History { get; init; }
 
     /// <summary>Told of each backup when it stands.</summary>
     public Action<Contracts.Backup>? Made { get; init; }
+
+    private SnapshotBackup OfOneVolume =>
+        field ??= new(store, loop, access, repository, cancellation)
+        {
+            ResumedJobBegan = ResumedJobBegan,
+            Series = Series,
+            WaitsForRivals = Guests is not null,
+        };
 
     /// <summary>Reads the volumes of a group, on the client's loop, and requires the right to back each one up.
     /// </summary>
@@ -89,6 +105,11 @@ internal sealed class BackupRun(
             await PruneAsync(rules);
         }
 
+        if (_unfrozen.Summary is { } summary)
+        {
+            _result.NotFrozen = summary;
+        }
+
         return _failed is [var (volume, cause), ..]
             ? throw new ServiceException(
                 BackupFailures.CodeOf(cause),
@@ -107,39 +128,32 @@ internal sealed class BackupRun(
             return;
         }
 
+        BackupName[] made = [.. _made.Where(backup => !_incomplete.Contains(backup.Volume))];
         await (
             Series is null
-                ? pruning.ExpireAsync(_made.Select(backup => backup.Volume), rules, History)
-                : pruning.ExpireSeriesAsync(_made, Series, rules, History)
+                ? pruning.ExpireAsync(made.Select(backup => backup.Volume), rules, History)
+                : pruning.ExpireSeriesAsync(made, Series, rules, History)
         );
         await pruning.CollectAsync(evenIfNotDue: false);
     }
 
     private async Task BackUpAsync(List<(VolumeName Name, string? Id)> wanted)
     {
-        var single = new SnapshotBackup(store, loop, access, repository, cancellation)
-        {
-            ResumedJobBegan = ResumedJobBegan,
-            Series = Series,
-        };
         int? lastUnanswered = null;
         foreach ((int done, (VolumeName name, string? id)) in wanted.Index())
         {
             try
             {
                 access.Require(BackupPlace.Of(name), Access.All);
-                (BackupName backup, VolumeBackup content) = await single.RunAsync(name, id, share =>
-                    access.Caller.Progress((done + share) / wanted.Count)
-                );
-                Contracts.Backup shown = BackupMessages.Describe(backup, content);
-                _made.Add(backup);
-                _result.BackupCount++;
-                if (_result.CalculateSize() < LongestResult)
+                void Report(double share) => access.Caller.Progress((done + share) / wanted.Count);
+                if (Guests is null || name.Snapshot is not null)
                 {
-                    _result.Backups.Add(shown);
+                    Note(await OfOneVolume.RunAsync(name, id, Report));
                 }
-
-                Made?.Invoke(shown);
+                else
+                {
+                    await BackUpGuestAsync(name, id, Report);
+                }
             }
             catch (Exception e)
                 when (wanted.Count > 1 && !cancellation.IsCancellationRequested && Failures.Describe(e) is { } text)
@@ -159,6 +173,64 @@ internal sealed class BackupRun(
                 access.Caller.Warn($"{name}: {text}");
                 _failed.Add((name, e));
             }
+        }
+    }
+
+    private void Note((BackupName Name, VolumeBackup Content) backup)
+    {
+        Contracts.Backup shown = BackupMessages.Describe(backup.Name, backup.Content);
+        _made.Add(backup.Name);
+        _unfrozen.Note(backup.Name.Volume, Guests is null ? null : shown.Freeze);
+        _result.BackupCount++;
+        if (_result.CalculateSize() < LongestResult)
+        {
+            _result.Backups.Add(shown);
+        }
+
+        Made?.Invoke(shown);
+    }
+
+    private async Task BackUpGuestAsync(VolumeName name, string? id, Action<double> progress)
+    {
+        VolumeInfo volume = await loop.RunAsync(() => store.Directory.GetWholeAsync(name, cancellation));
+        LookUps.ExpectId(name, volume, id);
+        if (!_taken.Add(volume.Place))
+        {
+            return;
+        }
+
+        List<MarkedSnapshot> set = await loop.RunAsync(() => Guests!.TakeAsync(volume, repository, cancellation));
+        List<VolumeInfo> unused = [.. set.Select(one => one.Part)];
+        _taken.UnionWith(unused.Select(disk => disk.Place));
+        try
+        {
+            foreach ((int done, (VolumeInfo disk, _)) in set.Index())
+            {
+                try
+                {
+                    VolumeName part = disk.Name with { Snapshot = disk.Snapshot!.Name };
+                    Note(
+                        await OfOneVolume.RunAsync(part, disk.Id, share => progress((done + share) / set.Count), true)
+                    );
+                    unused.Remove(disk);
+                }
+                catch (Exception e)
+                    when (set.Count > 1
+                        && !cancellation.IsCancellationRequested
+                        && !BackupFailures.IsStoreAway(e)
+                        && Failures.Describe(e) is { } text
+                    )
+                {
+                    access.Caller.Warn($"{disk.Name}: {text}");
+                    _failed.Add((disk.Name, e));
+                }
+            }
+        }
+        finally
+        {
+            // No old backup of such a guest is removed, so that its last whole set stays.
+            _incomplete.UnionWith(unused.Count > 0 ? set.Select(one => one.Part.Name.ToString()) : []);
+            await loop.RunAsync(() => Guests!.DiscardAsync(unused, access.Caller));
         }
     }
 
@@ -188,7 +260,9 @@ internal sealed class BackupRun(
 
         name = name with { Snapshot = prefix + BackupName.TimeText(store.Time.GetUtcNow()) };
         VolumeGroupSnapshot taken = await loop.RunAsync(() =>
-            store.Groups.CreateGroupSnapshotAsync(name, cancellation)
+            Guests is null
+                ? store.Groups.CreateGroupSnapshotAsync(name, cancellation)
+                : new(Guests.Freezer.TakeAsync(store.Groups, name, cancellation))
         );
         try
         {

@@ -30,6 +30,9 @@ internal sealed class SnapshotBackup(
     /// <summary>See <see cref="VolumeBackup.Series"/>.</summary>
     public string? Series { get; init; }
 
+    /// <summary>Waits some minutes for another backup of the volume, rather than have a guest frozen again.</summary>
+    public bool WaitsForRivals { get; init; }
+
     private LastBackups Marks => new(store, loop, repository, access);
 
     /// <summary>What the names of the snapshots that backups take for a repository begin with.</summary>
@@ -39,35 +42,57 @@ internal sealed class SnapshotBackup(
     /// <param name="name">The volume, or a snapshot of it.</param>
     /// <param name="volumeId">The id that the volume must have; null for any.</param>
     /// <param name="progress">Told the share done, 0 to 1.</param>
+    /// <param name="isOfGuest">The snapshot is one of <see cref="GuestBackups"/>, and takes the last one's place.
+    /// </param>
     /// <returns>The backup.</returns>
     public async Task<(BackupName Name, VolumeBackup Backup)> RunAsync(
         VolumeName name,
         string? volumeId,
-        Action<double> progress
+        Action<double> progress,
+        bool isOfGuest = false
     )
     {
         VolumeInfo info = await ReadAsync(name with { Snapshot = null }, volumeId);
         VolumeGuards.RefuseMoved(info);
-        await using BackupSession session = await BeginAsync(info);
+        await using BackupSession session = await BeginAsync(info, WaitsForRivals || ResumedJobBegan is not null);
 
         // Only now: what the session finds from here on stays until it ends.
         IReadOnlyList<BackupName> earlier = await repository.ListAsync(info.Name.ToString(), cancellation);
         (BackupName? last, VolumeBackup? previous) = await FindPreviousAsync(earlier, info);
-        if (name.Snapshot is not null)
+        if (name.Snapshot is not null && !isOfGuest)
         {
             return await WriteAsync(name, info.Id, session, earlier, previous, progress);
         }
 
         info = await ReadAsync(info.Name, info.Id);
+        if (isOfGuest)
+        {
+            (BackupName Name, VolumeBackup Content) ofGuest =
+                previous is not null && previous.SnapshotId == info.Snapshots.Find(name.Snapshot!)?.Id
+                    ? (last!, previous)
+                    : await WriteAsync(name, info.Id, session, earlier, previous, progress);
+            await Marks.NoteAsync(info, ofGuest.Name, cancellation);
+
+            // Another job may have backed a later snapshot up first, which then stays for the next time.
+            VolumeBackup kept =
+                FindReady(info, previous?.SnapshotId)?.Id > ofGuest.Content.SnapshotId ? previous! : ofGuest.Content;
+            await TryRemoveSnapshotsAsync(
+                info,
+                Superseded(kept.Snapshot, previous?.Snapshot, name.Snapshot),
+                cancellation
+            );
+            return ofGuest;
+        }
+
         if (previous is not null && IsOfThisJob(FindReady(info, previous.SnapshotId)))
         {
             await Marks.NoteAsync(info, last!, cancellation);
-            await RemoveSnapshotsAsync(info, other => other != previous.Snapshot, cancellation);
+            await RemoveSnapshotsAsync(info, Superseded(previous.Snapshot), cancellation);
             return (last!, previous);
         }
 
         // Killed runs have left these, and would else pile up until the volume can take no snapshot.
-        await TryRemoveSnapshotsAsync(info, other => other != previous?.Snapshot, cancellation);
+        await TryRemoveSnapshotsAsync(info, Superseded(previous?.Snapshot), cancellation);
         info = await ReadAsync(info.Name, info.Id);
         if (VolumeGuards.IsAtSnapshotLimit(info))
         {
@@ -85,11 +110,11 @@ internal sealed class SnapshotBackup(
         catch
         {
             using var patience = new CancellationTokenSource(s_cleaningUp);
-            await TryRemoveSnapshotsAsync(info, own => own == name.Snapshot, patience.Token);
+            await TryRemoveSnapshotsAsync(info, own => own.Name == name.Snapshot, patience.Token);
             throw;
         }
 
-        await RemoveSnapshotsAsync(info, other => other != name.Snapshot, cancellation);
+        await RemoveSnapshotsAsync(info, Superseded(name.Snapshot, previous?.Snapshot), cancellation);
         return made;
     }
 
@@ -107,6 +132,12 @@ internal sealed class SnapshotBackup(
     private bool IsOwn(VolumeSnapshot snapshot) =>
         snapshot.Name.StartsWith(SnapshotPrefix(repository), StringComparison.Ordinal);
 
+    // Chooses all snapshots but one, and but those that another job has yet to back up.
+    private Func<VolumeSnapshot, bool> Superseded(string? kept, params string?[] backedUp) =>
+        other =>
+            other.Name != kept
+            && (backedUp.Contains(other.Name) || !GuestBackups.MayBeAwaited(other, repository, store.Time.GetUtcNow()));
+
     // A snapshot from the future was taken by a wrong clock, and may be of any age.
     private bool IsOfThisJob(VolumeSnapshot? snapshot) =>
         snapshot is not null
@@ -121,7 +152,7 @@ internal sealed class SnapshotBackup(
         return info;
     }
 
-    private async Task<BackupSession> BeginAsync(VolumeInfo info)
+    private async Task<BackupSession> BeginAsync(VolumeInfo info, bool waits)
     {
         long began = repository.Time.GetTimestamp();
         while (true)
@@ -136,8 +167,7 @@ internal sealed class SnapshotBackup(
                     cancellation
                 );
             }
-            catch (BackupRunningException)
-                when (ResumedJobBegan is not null && repository.Time.GetElapsedTime(began) < s_rivalPatience)
+            catch (BackupRunningException) when (waits && repository.Time.GetElapsedTime(began) < s_rivalPatience)
             {
                 // The gateway that had this job may live, and not have noticed yet that it has lost the job.
                 await Task.Delay(TimeSpan.FromSeconds(2), repository.Time, cancellation);
@@ -225,6 +255,9 @@ internal sealed class SnapshotBackup(
         Dictionary<string, string> notes = await loop.RunAsync(() =>
             store.Metadata.ReadValidAsync(after, cancellation)
         );
+        Contracts.FreezeResult? freeze = await loop.RunAsync(() =>
+            FreezeMarks.FindAsync(store.Client, after, snapshot, cancellation)
+        );
         var content = new VolumeBackup
         {
             VolumeId = volumeId,
@@ -240,6 +273,7 @@ internal sealed class SnapshotBackup(
             Cluster = map?.Fsid,
             Epoch = map?.Epoch.Value,
             Notes = notes.Count > 0 ? notes : null,
+            Freeze = freeze is null ? null : new BackupFreeze(freeze.State, freeze.Guest, freeze.Reason),
             ReadBytes = readBytes,
             AddedBytes = addedBytes,
             Pages = pages,
@@ -302,7 +336,11 @@ internal sealed class SnapshotBackup(
         }
     }
 
-    private async Task TryRemoveSnapshotsAsync(VolumeInfo volume, Func<string, bool> goes, CancellationToken stop)
+    private async Task TryRemoveSnapshotsAsync(
+        VolumeInfo volume,
+        Func<VolumeSnapshot, bool> goes,
+        CancellationToken stop
+    )
     {
         try
         {
@@ -315,12 +353,12 @@ internal sealed class SnapshotBackup(
     }
 
     // Chooses only among the snapshots that backups have taken for this repository.
-    private Task RemoveSnapshotsAsync(VolumeInfo volume, Func<string, bool> goes, CancellationToken stop) =>
+    private Task RemoveSnapshotsAsync(VolumeInfo volume, Func<VolumeSnapshot, bool> goes, CancellationToken stop) =>
         loop.RunAsync(async () =>
         {
             VolumeInfo now = await store.GetAsync(volume.Name, stop);
             ExpectId(now, volume.Id);
-            foreach (VolumeSnapshot snapshot in now.Snapshots.All.Where(one => IsOwn(one) && goes(one.Name)))
+            foreach (VolumeSnapshot snapshot in now.Snapshots.All.Where(one => IsOwn(one) && goes(one)))
             {
                 await store.RemoveSnapshotAsync(now.Name with { Snapshot = snapshot.Name }, stop);
             }

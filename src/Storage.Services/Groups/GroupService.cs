@@ -169,7 +169,8 @@ public sealed class GroupService(ServiceContext context)
     /// </summary>
     /// <exception cref="VolumeException">There is no such group, or it has no volumes, or one of them has a snapshot of
     /// that name already.</exception>
-    /// <exception cref="ServiceException">The group has that snapshot, but a part of it was removed.</exception>
+    /// <exception cref="ServiceException">The group has that snapshot, but a part of it was removed; or a freeze that
+    /// is required has failed.</exception>
     public async Task<GroupSnapshot> CreateSnapshotAsync(
         CreateGroupSnapshotRequest request,
         Caller caller,
@@ -177,9 +178,16 @@ public sealed class GroupService(ServiceContext context)
     )
     {
         VolumeName name = await RequireGroupAsync(caller, request.Snapshot, Access.All, cancellation);
+        GuestFreezer? freezer = null;
+        if (FreezeResults.WishOf(request.Freeze, request.RequireFreeze) is not FreezeWish.None and var wish)
+        {
+            await GuestFreezer.RequireAsync(context, name, cancellation);
+            freezer = new GuestFreezer(context.Store, context.Freezes, caller, wish);
+        }
+
         VolumeGroupSnapshot taken = request.Exclusive
-            ? await GroupsFor(caller).CreateGroupSnapshotAsync(name, cancellation)
-            : await TakeOrFindAsync(name, caller, cancellation);
+            ? await TakeAsync(name, freezer, caller, cancellation)
+            : await TakeOrFindAsync(name, freezer, caller, cancellation);
         return await DescribeAsync(name, taken, caller, cancellation) is { Whole: true } whole
             ? whole
             : throw new ServiceException(
@@ -236,8 +244,18 @@ public sealed class GroupService(ServiceContext context)
         return await DescribeAsync(await Groups.GetGroupAsync(name, cancellation), caller, cancellation);
     }
 
+    private Task<VolumeGroupSnapshot> TakeAsync(
+        VolumeName name,
+        GuestFreezer? freezer,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        freezer?.TakeAsync(GroupsFor(caller), name, cancellation)
+        ?? GroupsFor(caller).CreateGroupSnapshotAsync(name, cancellation).AsTask();
+
     private async Task<VolumeGroupSnapshot> TakeOrFindAsync(
         VolumeName name,
+        GuestFreezer? freezer,
         Caller caller,
         CancellationToken cancellation
     )
@@ -246,13 +264,19 @@ public sealed class GroupService(ServiceContext context)
         {
             try
             {
-                return await GroupsFor(caller).CreateGroupSnapshotAsync(name, cancellation);
+                return await TakeAsync(name, freezer, caller, cancellation);
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.Exists)
             {
                 switch ((await Groups.GetGroupAsync(name, cancellation)).Find(name.Snapshot!))
                 {
                     case { IsWhole: true } known:
+                        if (freezer is not null)
+                        {
+                            List<VolumeInfo> parts = await freezer.ReadPartsAsync(known, cancellation);
+                            await freezer.AcceptExistingAsync(parts, name, cancellation);
+                        }
+
                         return known;
                     case null when attempt == SnapshotAttempts:
                         throw;
@@ -423,15 +447,17 @@ public sealed class GroupService(ServiceContext context)
             Whole = snapshot.IsWhole && parts.Length == snapshot.Parts.Count,
             Members =
             {
-                parts
-                    .Where(one => May(caller, one.Volume, Access.Read))
-                    .Select(one => new GroupSnapshotMember
+                await VolumeListing.EachAsync(
+                    parts.Where(one => May(caller, one.Volume, Access.Read)),
+                    async one => new GroupSnapshotMember
                     {
                         Volume = one.Volume.Name.ToString(),
                         Snapshot = (one.Volume.Name with { Snapshot = one.Part.Name }).ToString(),
                         SnapshotId = one.Part.Id,
                         Size = one.Part.Size - one.Volume.DataOffset,
-                    }),
+                        Freeze = await FreezeMarks.FindAsync(context.Client, one.Volume, one.Part, cancellation),
+                    }
+                ),
             },
         };
     }

@@ -13,7 +13,10 @@ public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<str
     /// <summary>The most schedules, and the most jobs, that are read.</summary>
     public const int Most = 100;
 
-    /// <summary>Reads the beginnings of four lists, and the records that they name. Usable on any thread if the client
+    /// <summary>A sentence for each schedule in whose last run a freeze has failed, up to <see cref="Most"/>.</summary>
+    public IReadOnlyList<string> NotFrozen { get; init; } = [];
+
+    /// <summary>Reads the beginnings of five lists, and the records that they name. Usable on any thread if the client
     /// is. A pool whose records cannot be read is reported, so that it hides no other pool.</summary>
     /// <param name="client">A client whose map has <see cref="FormatLevel.OperatorObjects"/>.</param>
     /// <param name="pool">The pool.</param>
@@ -59,7 +62,15 @@ public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<str
                     .Select(one => Explain(one.Describe(pool.Name, now, grace))),
             ],
             [.. failed.Select(one => $"job {one.Id} ({one.Job.Kind} {one.Job.Description}): {one.Job.Error?.Message}")]
-        );
+        )
+        {
+            NotFrozen =
+            [
+                .. (await schedules.ReadUnfrozenAsync(Most, cancellation)).Select(one =>
+                    $"schedule {one.NameIn(pool.Name)}: {one.Record.Schedule.NotFrozen}"
+                ),
+            ],
+        };
     }
 
     private static string Explain(Schedule schedule) =>

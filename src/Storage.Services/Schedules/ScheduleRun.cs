@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Contracts;
 using Storage.Contracts.Records;
 using Storage.Invariants;
 using Storage.Volumes;
@@ -42,6 +43,12 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
 
     private VolumeName Name => seen.NameIn(pool.Name);
 
+    // How long the try may take. A job does the long work of a backup.
+    private TimeSpan Patience =>
+        _record.Schedule is { HasTarget: false, Freeze: true }
+            ? Options.Claim + (2 * Context.Freezes.LongestCall)
+            : Options.Claim;
+
     /// <summary>Makes the try.</summary>
     /// <returns>Whether this gateway has completed a run.</returns>
     public async Task<bool> RunAsync(CancellationToken cancellation)
@@ -49,33 +56,35 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         var table = new ScheduleTable(Context.Client, pool.Id);
         await JobLease.FenceAsync(Context, _record.Owner, cancellation);
         Claim();
-        StoredSchedule claimed = StoredSchedule.Of(seen.Key, _record.Clone());
-        if (!await table.TryReplaceAsync(seen, claimed, cancellation))
+        var claim = new ScheduleClaim(Context, table, seen);
+        if (!await claim.TryReplaceAsync(_record.Clone(), cancellation))
         {
             return false;
         }
 
         Outcome outcome;
         _record.Schedule.ClearError();
-        using var patience = new CancellationTokenSource(Options.Claim, Context.Time);
+        using var patience = new CancellationTokenSource(Patience, Context.Time);
         using var giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellation, patience.Token);
         try
         {
             _ = Timing;
-            outcome = await ActAsync(giveUp.Token);
+            outcome = await (
+                Patience == Options.Claim ? ActAsync(giveUp.Token) : claim.KeepAsync(ActAsync, giveUp.Token)
+            );
         }
         catch (Exception e)
             when (e is not (ObjectDisposedException or InvariantException) && !cancellation.IsCancellationRequested)
         {
             (outcome, Failure) = (Outcome.Failed, e);
             _record.Schedule.Error = patience.IsCancellationRequested
-                ? $"the run took longer than {Options.Claim.TotalSeconds} s"
+                ? $"the run took longer than {Patience.TotalSeconds} s"
                 : JobStates.ErrorOf(e).Message;
         }
 
         Record(outcome);
-        StoredSchedule? after = outcome == Outcome.Ended ? null : StoredSchedule.Of(seen.Key, _record);
-        return await table.TryReplaceAsync(claimed, after, cancellation) && outcome == Outcome.Done;
+        return await claim.TryReplaceAsync(outcome == Outcome.Ended ? null : _record, cancellation)
+            && outcome == Outcome.Done;
     }
 
     private void Claim()
@@ -152,6 +161,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             SharedClient = Context.SharedClient,
             Admin = Context.Admin,
             Name = Context.Name,
+            Freezes = Context.Freezes,
         };
         VolumeInfo? volume = null;
         VolumeName subject = new(pool.Name, _record.Group);
@@ -190,21 +200,35 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         );
         if (_record.Schedule.HasTarget)
         {
+            Job? job = await ScheduledBackups.TryRunAsync(services, _record, subject, caller, cancellation);
+
             // Who cancels the job wants this run skipped.
-            return await ScheduledBackups.TryRunAsync(services, _record, subject, caller, cancellation) switch
-            {
-                null => Outcome.Pending,
-                { State: JobStates.Cancelled } => Outcome.Skipped,
-                _ => Outcome.Done,
-            };
+            return job is null ? Outcome.Pending
+                : job.State == JobStates.Cancelled ? Outcome.Skipped
+                : Succeed(job.Backup?.NotFrozen);
         }
 
-        var snapshots = new ScheduledSnapshots(fenced, Name.ShortName, _record);
+        FreezeWish wish = FreezeResults.WishOf(_record.Schedule.Freeze, _record.Schedule.RequireFreeze);
+        GuestFreezer? freezer = wish == FreezeWish.None ? null : new(fenced.Store, Context.Freezes, caller, wish);
+        var unfrozen = new UnfrozenVolumes();
+        var snapshots = new ScheduledSnapshots(fenced, Name.ShortName, _record, freezer, unfrozen);
         await (
             volume is null
                 ? snapshots.RunAsync(subject, caller, cancellation)
                 : snapshots.RunAsync(volume, cancellation)
         );
+        _record.Schedule.LastSnapshot = snapshots.Wanted;
+        return Succeed(unfrozen.Summary);
+    }
+
+    private Outcome Succeed(string? notFrozen)
+    {
+        _record.Schedule.ClearNotFrozen();
+        if (notFrozen is { Length: > 0 } && _record.Schedule.Freeze)
+        {
+            _record.Schedule.NotFrozen = notFrozen;
+        }
+
         return Outcome.Done;
     }
 

@@ -36,6 +36,11 @@ public sealed class ScheduleService(ClusterServices services)
 
         await JobService.RequireLevelAsync(Context, "schedules", cancellation);
         SetRules(record, request);
+        if (record.Schedule.Freeze)
+        {
+            await GuestFreezer.RequireAsync(Context, subject, cancellation);
+        }
+
         await CheckZoneAsync(record.Schedule, request, caller, cancellation);
         record.Schedule.Submitter = Submitters.NameOf(Context, caller);
         record.ByOperator = Submitters.IsOperator(Context.Client.Map!, record.Schedule.Submitter);
@@ -189,7 +194,10 @@ public sealed class ScheduleService(ClusterServices services)
         new(ErrorCode.NotFound, $"no schedule {name}; 'storage schedule ls' lists them");
 
     private static bool HaveSameSettings(ScheduleRecord one, ScheduleRecord other) =>
-        HaveSameWork(one, other) && HaveSameTimes(one, other) && Equals(one.Schedule.Keep, other.Schedule.Keep);
+        HaveSameWork(one, other)
+        && HaveSameTimes(one, other)
+        && Equals(one.Schedule.Keep, other.Schedule.Keep)
+        && (one.Schedule.Freeze, one.Schedule.RequireFreeze) == (other.Schedule.Freeze, other.Schedule.RequireFreeze);
 
     private static bool HaveSameWork(ScheduleRecord one, ScheduleRecord other) =>
         (one.VolumeUuid, one.Group, one.Schedule.Target) == (other.VolumeUuid, other.Group, other.Schedule.Target);
@@ -216,7 +224,12 @@ public sealed class ScheduleService(ClusterServices services)
         history.ClearCron();
         history.ClearTimeZone();
         history.ClearError();
-        (history.Keep, history.Submitter) = (null, "");
+        (history.Keep, history.Submitter, history.Freeze, history.RequireFreeze) = (null, "", false, false);
+        if (!next.Schedule.Freeze)
+        {
+            history.ClearNotFrozen();
+        }
+
         history.MergeFrom(next.Schedule);
         (next.Schedule, next.Tag) = (history, before.Tag);
         if (there.IsAheadOf(Context.Time.GetUtcNow(), Context.Schedules.Grace))
@@ -307,6 +320,7 @@ public sealed class ScheduleService(ClusterServices services)
 
         Schedule schedule = record.Schedule;
         schedule.Kind = "snapshot";
+        (schedule.Freeze, schedule.RequireFreeze) = (request.Freeze || request.RequireFreeze, request.RequireFreeze);
         schedule.Keep = request.Keep?.Clone() ?? new BackupRetention();
         if (schedule.HasTimeZone && !schedule.Keep.HasTimeZone)
         {

@@ -8,12 +8,13 @@ namespace Storage.Services;
 
 /// <summary>
 /// The schedules of one pool, in the omap of its object <see cref="OperatorObjects.Schedules"/>. Gateways and monitors
-/// read only the beginnings of the three lists that are sorted by time, so schedules that are not due cost nothing.
+/// read only the beginnings of the four lists that are sorted by time, so schedules that are not due cost nothing.
 /// <code>
 /// schedule/NAMESPACE/NAME        the ScheduleRecord
 /// due/TIME/NAMESPACE/NAME        when a gateway is to act next; TIME has 12 hexadecimal digits
 /// missed/TIME/NAMESPACE/NAME     from when health reports a run that fails
 /// latest/TIME/NAMESPACE/NAME     about when it was written, counted backwards; shows the work of wrong clocks
+/// unfrozen/TIME/NAMESPACE/NAME   a freeze has failed in its last run; TIME is 0
 /// count/NAMESPACE                the number of its schedules
 /// covered/…                      see CoverTable
 /// </code>
@@ -25,6 +26,7 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
     private const string DueKeys = "due/";
     private const string MissedKeys = "missed/";
     private const string LatestKeys = "latest/";
+    private const string UnfrozenKeys = "unfrozen/";
     private const string CountKeys = "count/";
     private const int TimeDigits = 12;
     private const long EndOfTime = 1L << 47;
@@ -67,6 +69,10 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
         int most,
         CancellationToken cancellation
     ) => ReadByTimeAsync(MissedKeys, by.ToUnixTimeMilliseconds(), most, cancellation);
+
+    /// <summary>Reads the schedules in whose last run a freeze has failed.</summary>
+    public ValueTask<List<StoredSchedule>> ReadUnfrozenAsync(int most, CancellationToken cancellation) =>
+        ReadByTimeAsync(UnfrozenKeys, 0, most, cancellation);
 
     /// <summary>Reads the schedules that were written by a clock which showed more than a time.</summary>
     public ValueTask<List<StoredSchedule>> ReadAheadAsync(
@@ -136,16 +142,14 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
         {
             null => [],
             { IsDamaged: true } => [TimeKey(MissedKeys, 0, schedule.Key)],
-            { Record: { MissedFrom: 0 } record } =>
-            [
-                TimeKey(DueKeys, record.ActAt, schedule.Key),
-                TimeKey(LatestKeys, EndOfTime - schedule.WrittenAfter, schedule.Key),
-            ],
             { Record: var record } =>
             [
                 TimeKey(DueKeys, record.ActAt, schedule.Key),
                 TimeKey(LatestKeys, EndOfTime - schedule.WrittenAfter, schedule.Key),
-                TimeKey(MissedKeys, record.MissedFrom, schedule.Key),
+                .. record.MissedFrom == 0 ? [] : (string[])[TimeKey(MissedKeys, record.MissedFrom, schedule.Key)],
+                .. record is { Schedule.HasNotFrozen: true, IsPaused: false }
+                    ? [TimeKey(UnfrozenKeys, 0, schedule.Key)]
+                    : (string[])[],
             ],
         };
 

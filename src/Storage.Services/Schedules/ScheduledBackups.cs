@@ -18,6 +18,8 @@ internal static class ScheduledBackups
             Target = record.Schedule.Target,
             Keep = record.Schedule.Keep,
             Series = SeriesPrefix + record.Tag,
+            Freeze = record.Schedule.Freeze,
+            RequireFreeze = record.Schedule.RequireFreeze,
         };
         if (record.Volume is null)
         {

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Contracts;
 using Storage.Contracts.Records;
 using Storage.Volumes;
 
@@ -11,39 +12,59 @@ namespace Storage.Services;
 /// from all others.</summary>
 /// <param name="context">The process, with a store that can be fenced.</param>
 /// <param name="name">The schedule's name within its namespace.</param>
-/// <param name="record">The schedule, which gets the result.</param>
-internal sealed class ScheduledSnapshots(ServiceContext context, string name, ScheduleRecord record)
+/// <param name="record">The schedule, which gets the errors of the removals.</param>
+/// <param name="freezer">Freezes guests; null if the schedule does not.</param>
+/// <param name="unfrozen">Counts the freezes that fail.</param>
+internal sealed class ScheduledSnapshots(
+    ServiceContext context,
+    string name,
+    ScheduleRecord record,
+    GuestFreezer? freezer,
+    UnfrozenVolumes unfrozen
+)
 {
     private const string TimeFormat = "yyyyMMdd'T'HHmmss'Z'";
 
     // The time in the name of this run's snapshot.
     private DateTimeOffset _time = DateTimeOffset.FromUnixTimeMilliseconds(record.Due);
 
-    private string Wanted => $"{name}-{_time.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{record.Tag}";
+    /// <summary>The name of this run's snapshot.</summary>
+    public string Wanted => $"{name}-{_time.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{record.Tag}";
 
-    /// <summary>Acts for a volume whose rights were checked.</summary>
-    public async Task RunAsync(VolumeInfo volume, CancellationToken cancellation)
+    /// <summary>Acts for a volume whose rights were checked, and with a freeze for the other disks of its guest.
+    /// </summary>
+    /// <returns>The volumes that have the snapshot.</returns>
+    public async Task<List<VolumeInfo>> RunAsync(VolumeInfo volume, CancellationToken cancellation)
     {
         VolumeStore store = context.Store;
         PassOverEarlierRuns(SnapshotsOf(volume));
-        if (volume.Snapshots.Find(Wanted) is not { State: SnapshotState.Ready })
+        List<VolumeInfo> disks = [volume];
+        if (freezer is not null)
         {
-            if (VolumeGuards.IsAtSnapshotLimit(volume))
-            {
-                await PruneAsync(SnapshotsOf(volume), RemoveAsync);
-            }
-
+            List<MarkedSnapshot> taken = await freezer.TakeOnceAsync(volume, Wanted, PruneDiskAsync, cancellation);
+            taken.ForEach(Note);
+            disks = [.. taken.Select(one => one.Part)];
+        }
+        else if (volume.Snapshots.Find(Wanted) is not { State: SnapshotState.Ready })
+        {
+            await (VolumeGuards.IsAtSnapshotLimit(volume) ? PruneDiskAsync(volume) : Task.CompletedTask);
             await store.Snapshots.CreateSnapshotAsync(volume.Name with { Snapshot = Wanted }, volume.Id, cancellation);
         }
 
-        record.Schedule.LastSnapshot = Wanted;
-        await PruneAsync(SnapshotsOf(await store.Headers.RereadAsync(volume, cancellation)), RemoveAsync);
+        foreach (VolumeInfo disk in disks)
+        {
+            await PruneDiskAsync(await store.Headers.RereadAsync(disk, cancellation));
+        }
 
-        async Task RemoveAsync(string old) =>
-            await store.Snapshots.RemoveSnapshotAsync(
-                await store.Headers.RereadAsync(volume, cancellation),
-                old,
-                cancellation
+        return disks;
+
+        Task PruneDiskAsync(VolumeInfo disk) =>
+            PruneAsync(SnapshotsOf(disk), async old =>
+                await store.Snapshots.RemoveSnapshotAsync(
+                    await store.Headers.RereadAsync(disk, cancellation),
+                    old,
+                    cancellation
+                )
             );
         static IEnumerable<(string, bool)> SnapshotsOf(VolumeInfo info) =>
             info.Snapshots.Visible.Select(snapshot => (snapshot.Name, snapshot.State == SnapshotState.Ready));
@@ -60,8 +81,27 @@ internal sealed class ScheduledSnapshots(ServiceContext context, string name, Sc
             await PruneAsync(SnapshotsOf(before), RemoveAsync);
         }
 
-        await groups.CreateSnapshotAsync(new() { Snapshot = $"{group}@{Wanted}" }, caller, cancellation);
-        record.Schedule.LastSnapshot = Wanted;
+        // An earlier try has died before it knew whether its freeze had held.
+        if (
+            freezer is not null
+            && before.Find(Wanted) is { IsWhole: true } left
+            && await freezer.FindMarksAsync(await freezer.ReadPartsAsync(left, cancellation), cancellation) is null
+        )
+        {
+            await RemoveAsync(Wanted);
+        }
+
+        var request = new CreateGroupSnapshotRequest
+        {
+            Snapshot = $"{group}@{Wanted}",
+            Freeze = record.Schedule.Freeze,
+            RequireFreeze = record.Schedule.RequireFreeze,
+        };
+        foreach (GroupSnapshotMember part in (await groups.CreateSnapshotAsync(request, caller, cancellation)).Members)
+        {
+            unfrozen.Note(part.Volume, part.Freeze);
+        }
+
         await PruneAsync(SnapshotsOf(await context.Store.Groups.GetGroupAsync(group, cancellation)), RemoveAsync);
 
         Task RemoveAsync(string old) =>
@@ -69,6 +109,8 @@ internal sealed class ScheduledSnapshots(ServiceContext context, string name, Sc
         static IEnumerable<(string, bool)> SnapshotsOf(VolumeGroup of) =>
             of.Snapshots.Select(snapshot => (snapshot.Name, snapshot.IsWhole));
     }
+
+    private void Note(MarkedSnapshot taken) => unfrozen.Note(taken.Part.Name.ToString(), taken.Result);
 
     // A clock that was ahead may have given this run's name to an old snapshot, which must not pass for this run's.
     // The name then moves on by seconds. An earlier try of this run has left the last of the schedule's snapshots.

@@ -10,7 +10,9 @@ namespace Storage.Services;
 /// <param name="context">What it takes from the process.</param>
 public sealed class SnapshotService(ServiceContext context)
 {
-    /// <summary>Takes a snapshot, or returns the one that has this name already.</summary>
+    /// <summary>Takes a snapshot, or returns the one that has this name already. With a freeze, the other disks of the
+    /// volume's guest get one too.</summary>
+    /// <exception cref="ServiceException">A freeze that is required has failed.</exception>
     /// <exception cref="VolumeException">There is no such volume, or it has too many snapshots.</exception>
     public async Task<Contracts.Volume> CreateAsync(
         CreateSnapshotRequest request,
@@ -24,6 +26,13 @@ public sealed class SnapshotService(ServiceContext context)
             Access.All,
             cancellation
         );
+        if (FreezeResults.WishOf(request.Freeze, request.RequireFreeze) is not FreezeWish.None and var wish)
+        {
+            await GuestFreezer.RequireAsync(context, name, cancellation);
+            var freezer = new GuestFreezer(context.Store, context.Freezes, caller, wish);
+            return await TakeFrozenAsync(freezer, (name, id), request.Exclusive, caller, cancellation);
+        }
+
         try
         {
             return VolumeMessages.Describe(await context.Store.Snapshots.CreateSnapshotAsync(name, id, cancellation));
@@ -45,15 +54,16 @@ public sealed class SnapshotService(ServiceContext context)
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.Read, cancellation);
         int size = Pages.SizeOf(request.PageSize);
         string after = Pages.KeyOf(request.PageToken);
-        VolumeSnapshot[] rest =
-        [
-            .. (await context.Store.ListSnapshotsAsync(name, cancellation)).Where(snapshot =>
-                string.CompareOrdinal(KeyOf(snapshot), after) > 0
-            ),
-        ];
+        IReadOnlyList<VolumeSnapshot> all = await context.Store.ListSnapshotsAsync(name, cancellation);
+        FreezeMarks marks = await FreezeMarks.ReadAsync(
+            context.Client,
+            await context.Store.GetAsync(name with { Snapshot = null }, cancellation),
+            cancellation
+        );
+        VolumeSnapshot[] rest = [.. all.Where(snapshot => string.CompareOrdinal(KeyOf(snapshot), after) > 0)];
         return new SnapshotList
         {
-            Snapshots = { rest.Take(size).Select(VolumeMessages.Describe) },
+            Snapshots = { rest.Take(size).Select(marks.Describe) },
             NextPageToken = rest.Length > size ? Pages.TokenOf(KeyOf(rest[size - 1])) : "",
         };
     }
@@ -96,4 +106,41 @@ public sealed class SnapshotService(ServiceContext context)
     }
 
     private static string KeyOf(VolumeSnapshot snapshot) => snapshot.Id.ToString("x16", CultureInfo.InvariantCulture);
+
+    private async Task<Contracts.Volume> TakeFrozenAsync(
+        GuestFreezer freezer,
+        (VolumeName Name, string? Id) wanted,
+        bool isExclusive,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        (VolumeName name, string? id) = wanted;
+        string snapshot = VolumeGuards.NeedSnapshot(name);
+        VolumeInfo volume = await context.Store.Directory.GetWholeAsync(name with { Snapshot = null }, cancellation);
+        LookUps.ExpectId(volume.Name, volume, id);
+        try
+        {
+            if (await freezer.TakeAsync(volume, snapshot, cancellation) is [_, _, ..] and var all)
+            {
+                caller.Warn($"also taken, as disks of its guest: {string.Join(", ", all.Skip(1).Select(NameOf))}");
+            }
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.Exists && !isExclusive)
+        {
+            // The snapshot in the way may be another disk's.
+            if (await context.Store.GetAsync(name, cancellation).OrNullAsync() is not { } existing)
+            {
+                throw;
+            }
+
+            await freezer.AcceptExistingAsync([existing], name, cancellation);
+        }
+
+        VolumeInfo taken = await context.Store.GetAsync(name, cancellation);
+        FreezeMarks marks = await FreezeMarks.ReadAsync(context.Client, taken, cancellation);
+        return marks.AddTo(VolumeMessages.Describe(taken), taken);
+
+        VolumeName NameOf(MarkedSnapshot one) => one.Part.Name with { Snapshot = snapshot };
+    }
 }

@@ -76,6 +76,7 @@ public sealed class VolumeService(ServiceContext context)
         VolumeInfo info = await Store.GetAsync(name, cancellation);
         Contracts.Volume volume = TierWishService.Describe(Store.Client.Map!, info);
         DataHealthReader.Describe(await context.ReadHealthAsync(), volume, info);
+        (await FreezeMarks.ReadAsync(Store.Client, info, cancellation)).AddTo(volume, info);
         foreach ((VolumeOpener opener, Opener shown) in info.Openers.All.Zip(volume.Openers))
         {
             if (await Store.Openers.GetLastSeenAsync(info, opener, cancellation) is { } seen)

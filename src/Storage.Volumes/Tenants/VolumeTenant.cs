@@ -23,7 +23,7 @@ public sealed class VolumeTenant(VolumeStore store)
         );
 
     /// <summary>Whether this identity has some access to a pool only through namespaces.</summary>
-    internal bool IsConfined(long pool, Access access) => NamespacesIn(pool, access) is not null;
+    public bool IsConfined(long pool, Access access) => NamespacesIn(pool, access) is not null;
 
     /// <summary>The name and address under which a gateway of this identity may show that it is alive.</summary>
     internal (string Name, string Address) NameGateway(string name, string address) =>
