@@ -229,6 +229,10 @@ public static class FormatLevel
     /// <summary>Jobs and schedules may freeze guests; older gateways would run them without that.</summary>
     public const byte Freezes = NamedLosses;
 
+    /// <summary>A schedule may cover a pool or a namespace; older gateways would take it for one whose group is gone,
+    /// and remove it.</summary>
+    public const byte PoolSchedules = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

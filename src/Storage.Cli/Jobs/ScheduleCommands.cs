@@ -25,10 +25,20 @@ internal static class ScheduleCommands
     {
         var name = new Argument<string>("NAME")
         {
-            Description = "The schedule's name; it lies beside its volume or group.",
+            Description = "The schedule's name; it lies beside its volume or group, or in its pool or namespace.",
         };
         var volume = new Option<string?>("--volume") { Description = "The volume.", HelpName = "VOLUME" };
         var group = new Option<string?>("--group") { Description = "Or a group of volumes.", HelpName = "GROUP" };
+        var pool = new Option<string?>("--pool")
+        {
+            Description = "Or all volumes of a pool and of its namespaces, also future ones.",
+            HelpName = "POOL",
+        };
+        var inside = new Option<string?>("--namespace")
+        {
+            Description = "Or all volumes of a namespace, also future ones.",
+            HelpName = "POOL/NAMESPACE",
+        };
         var target = new Option<string?>("--target")
         {
             Description = "Make backups in this backup target. Without it the schedule takes snapshots.",
@@ -55,12 +65,15 @@ internal static class ScheduleCommands
             "Creates a schedule. The options --keep-… say which of its snapshots, or which backups, stay.",
             "storage schedule create vm1-hourly --volume vm1 --every 1h --keep-last 24 --keep-daily 7",
             "storage schedule create db-nightly --group db --target offsite --every 1d --at 02:30 --keep-daily 14",
+            "storage schedule create nightly --pool volumes --target offsite --every 1d --keep-daily 14 --freeze",
             "storage schedule create sundays --volume vm1 --cron '0 2 * * SUN' --time-zone Europe/Berlin --keep-last 8"
         )
         {
             name,
             volume,
             group,
+            pool,
+            inside,
             target,
             every,
             cron,
@@ -77,6 +90,7 @@ internal static class ScheduleCommands
                         Schedule = run.Get(name),
                         Volume = run.Get(volume) ?? "",
                         Group = run.Get(group) ?? "",
+                        All = ScheduleService.PlaceOf(run.Get(pool), run.Get(inside)),
                         Target = run.Get(target) ?? "",
                         Cron = run.Get(cron) ?? "",
                         TimeZone = BackupOptions.Zone(run)?.Id ?? "",
@@ -196,7 +210,12 @@ internal static class ScheduleCommands
     }
 
     private static string What(Schedule schedule) =>
-        $"{(schedule.Freeze ? "frozen " : "")}{schedule.Kind} of {(schedule.HasGroup ? "group " + schedule.Group : schedule.Volume)}"
+        $"{(schedule.Freeze ? "frozen " : "")}{schedule.Kind} of "
+        + (
+            schedule.HasAll ? $"each volume in {schedule.All}"
+            : schedule.HasGroup ? $"group {schedule.Group}"
+            : schedule.Volume
+        )
         + (schedule.HasTarget ? $" to {schedule.Target}" : "");
 
     private static string Every(Schedule schedule) =>

@@ -12,7 +12,8 @@ internal static class ScheduleButtons
         new(
             "schedule create",
             Privilege.Volumes,
-            "{name} --volume={volume}? --group={group}? --target={target}? --every={every} --at={at}? "
+            "{name} --volume={volume}? --group={group}? --pool={pool}? --namespace={namespace}? "
+                + "--target={target}? --every={every} --at={at}? "
                 + "--time-zone={zone}? --keep-last={last}? --keep-daily={daily}? --keep-weekly={weekly}? "
                 + "--freeze? --require-freeze?",
             CreateAsync
@@ -41,6 +42,7 @@ internal static class ScheduleButtons
             Schedule = run.Subject,
             Volume = form.FindOption("volume") ?? "",
             Group = form.FindOption("group") ?? "",
+            All = ScheduleService.PlaceOf(form.FindOption("pool"), form.FindOption("namespace")),
             Target = form.FindOption("target") ?? "",
             Cron = isCron ? every : "",
             EverySeconds = isCron ? 0 : (long)Durations.Parse(every, warn: run.Caller.Warn).TotalSeconds,

@@ -47,6 +47,16 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
             throw new ServiceException(ErrorCode.Invalid, "a series is named by the same rules as a volume.");
         }
 
+        if (DoneSinceOf(request) is not null)
+        {
+            await JobService.RequireLevelAsync(
+                context,
+                "repeats with done_since",
+                cancellation,
+                FormatLevel.PoolSchedules
+            );
+        }
+
         request = await WithNamesAsync(request, caller, cancellation);
         (List<VolumeName> named, string what) = Parse(request);
         named.ForEach(name => access.Require(BackupPlace.Of(name), Access.All));
@@ -150,6 +160,7 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
                 {
                     ResumedJobBegan = run.IsResumed ? began : null,
                     Guests = wish == FreezeWish.None ? null : new GuestBackups(run.Store, freezer, began, state.Tag),
+                    DoneSince = DoneSinceOf(request),
                     Made = Made,
                     Series = request.Series.Length > 0 ? request.Series : null,
                     History = history,
@@ -159,6 +170,11 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
         );
         return new Job { Backup = result };
     }
+
+    private static DateTimeOffset? DoneSinceOf(CreateBackupRequest request) =>
+        request.DoneSince.Length == 0 ? null
+        : request.Group.Length == 0 ? TypedFields.Read(request.DoneSince, time => Coding.Dates.ParseMoment(time, null))
+        : throw new ServiceException(ErrorCode.Invalid, "a group is backed up as a whole: leave done_since out.");
 
     // A copy of the request in which names stand in place of identifiers.
     private async Task<CreateBackupRequest> WithNamesAsync(

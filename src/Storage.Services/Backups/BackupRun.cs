@@ -30,6 +30,7 @@ internal sealed class BackupRun(
     // The disks that were taken with their guests, and those of them whose guest has a disk without a backup.
     private readonly HashSet<VolumePlace> _taken = [];
     private readonly HashSet<string> _incomplete = [];
+    private readonly Dictionary<VolumeName, VolumePlace> _listed = [];
     private readonly UnfrozenVolumes _unfrozen = new();
 
     /// <summary>As <see cref="SnapshotBackup.ResumedJobBegan"/>.</summary>
@@ -40,6 +41,9 @@ internal sealed class BackupRun(
 
     /// <summary>Takes the snapshots if guests are to be frozen; else null.</summary>
     public GuestBackups? Guests { get; init; }
+
+    /// <summary>A volume needs no backup if it has one of the series from this time or later; null if all do.</summary>
+    public DateTimeOffset? DoneSince { get; init; }
 
     /// <summary>For the retention rules.</summary>
     public required BackupHistory History { get; init; }
@@ -145,15 +149,7 @@ internal sealed class BackupRun(
             try
             {
                 access.Require(BackupPlace.Of(name), Access.All);
-                void Report(double share) => access.Caller.Progress((done + share) / wanted.Count);
-                if (Guests is null || name.Snapshot is not null)
-                {
-                    Note(await OfOneVolume.RunAsync(name, id, Report));
-                }
-                else
-                {
-                    await BackUpGuestAsync(name, id, Report);
-                }
+                await BackUpOneAsync(name, id, share => access.Caller.Progress((done + share) / wanted.Count));
             }
             catch (Exception e)
                 when (wanted.Count > 1 && !cancellation.IsCancellationRequested && Failures.Describe(e) is { } text)
@@ -174,6 +170,54 @@ internal sealed class BackupRun(
                 _failed.Add((name, e));
             }
         }
+    }
+
+    private async Task BackUpOneAsync(VolumeName name, string? id, Action<double> progress)
+    {
+        try
+        {
+            if (await FindDoneAsync(name, id) is { } done)
+            {
+                _unfrozen.Note(name.ToString(), Guests is null ? null : done.Freeze);
+            }
+            else if (Guests is null || name.Snapshot is not null)
+            {
+                Note(await OfOneVolume.RunAsync(name, id, progress));
+            }
+            else
+            {
+                await BackUpGuestAsync(name, id, progress);
+            }
+        }
+        catch (VolumeException) when (_listed.TryGetValue(name, out VolumePlace place))
+        {
+            // Hours may have passed since the listing.
+            if (!await loop.RunAsync(() => WholePlaces.IsGoneAsync(store, place, cancellation)))
+            {
+                throw;
+            }
+        }
+    }
+
+    // A tenant may name any series, so its backup stands in for none of an operator.
+    private async Task<Contracts.Backup?> FindDoneAsync(VolumeName name, string? id)
+    {
+        if (DoneSince is not { } since || name.Snapshot is not null)
+        {
+            return null;
+        }
+
+        IEnumerable<BackupName> recent = (await repository.ListAsync(name.ToString(), cancellation)).Where(backup =>
+            backup.Time >= since && backup.Time <= access.Horizon
+        );
+        return (await BackupOrder.ReadAsync(repository, recent, static (_, _) => { }, cancellation))
+            .Where(one =>
+                one.Content is { } content
+                && (content.Series, content.ByOperator, content.VolumeId)
+                    == (Series, access.Rights.IsOperator, id ?? content.VolumeId)
+            )
+            .Select(one => BackupMessages.Describe(one.Name, one.Content!))
+            .LastOrDefault();
     }
 
     private void Note((BackupName Name, VolumeBackup Content) backup)
@@ -307,7 +351,6 @@ internal sealed class BackupRun(
         }
     }
 
-    // Neither what is being removed or imported, nor old names of moved volumes, nor a mirror's copies.
     private async ValueTask<List<(VolumeName, string?)>> ListWholeAsync(BackupPlace place)
     {
         var whole = new List<(VolumeName, string?)>();
@@ -316,15 +359,11 @@ internal sealed class BackupRun(
         {
             try
             {
-                VolumeInfo info = await store.GetAsync(name, cancellation);
-                if (info is { IsRemoving: false, IsImporting: false, MovedTo: null, Mirror.IsCopy: false })
+                if (await WholePlaces.TryReadAsync(store, name, cancellation) is { } info)
                 {
                     whole.Add((name, info.Id));
+                    _listed[name] = info.Place;
                 }
-            }
-            catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
-            {
-                // It was removed since it was listed.
             }
             catch (Wire.MalformedDataException)
             {

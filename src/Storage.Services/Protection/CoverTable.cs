@@ -94,6 +94,7 @@ internal sealed class CoverTable(VolumeStore store, long pool)
     {
         IEnumerable<(VolumePlace Place, string Name)> volumes =
             schedule.Record.Volume is { } volume ? [(new VolumePlace(volume.PoolId, volume.Id), subject.Name)]
+            : schedule.Record.HasAllIn ? [] // the survey goes through the pool's directory
             : await store.Groups.GetGroupAsync(subject, cancellation).OrNullAsync() is { } group
                 ? (await store.Groups.ReadGroupAsync(group, cancellation)).Select(one => (one.Place, one.Name.Name))
             : [];

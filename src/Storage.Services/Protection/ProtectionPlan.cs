@@ -10,7 +10,7 @@ namespace Storage.Services;
 /// <summary>A schedule with the volumes that it has at present.</summary>
 /// <param name="Home">Its pool.</param>
 /// <param name="Stored">Its record.</param>
-/// <param name="Volumes">Its volume as of its last run, or the members of its group.</param>
+/// <param name="Volumes">Its volume as of its last run, or those of its group, namespace or pool.</param>
 /// <param name="Defect">Why none of its runs can succeed; null if nothing is known.</param>
 internal sealed record PlannedSchedule(PoolInfo Home, StoredSchedule Stored, VolumePlace[] Volumes, string? Defect)
 {
@@ -30,6 +30,7 @@ internal sealed class ProtectionPlan
 {
     private readonly ILookup<VolumePlace, PlannedSchedule> _schedulesByPlace;
     private readonly ILookup<string, PlannedSchedule> _schedulesByUuid;
+    private readonly ILookup<(long Pool, string Namespace), PlannedSchedule> _schedulesOfAll;
     private readonly Dictionary<(long Home, string Key), PlannedSchedule> _claims = [];
     private readonly Dictionary<(long Home, string Key), Cover> _covers = [];
     private readonly ILookup<VolumePlace, Cover> _coversByPlace;
@@ -53,6 +54,9 @@ internal sealed class ProtectionPlan
             .SelectMany(schedule => schedule.Volumes, (schedule, place) => (schedule, place))
             .ToLookup(pair => pair.place, pair => pair.schedule);
         _schedulesByUuid = schedules.ToLookup(schedule => schedule.Stored.Record.VolumeUuid);
+        _schedulesOfAll = schedules
+            .Where(schedule => schedule.Stored.Record.HasAllIn)
+            .ToLookup(schedule => (schedule.Home.Id, schedule.Stored.Record.AllIn));
         _mirrorsByMember = (mirrors ?? [])
             .SelectMany(mirror => mirror.Members, (mirror, member) => (mirror, member))
             .ToLookup(pair => pair.member, pair => pair.mirror);
@@ -92,9 +96,13 @@ internal sealed class ProtectionPlan
     /// <summary>The schedule of a cover, if it still has that volume.</summary>
     public PlannedSchedule? ClaimOf(Cover cover) => _claims.GetValueOrDefault((cover.Home, cover.Key));
 
-    /// <summary>The schedules of a volume. One that has moved since their last run is found by its UUID.</summary>
-    public IEnumerable<PlannedSchedule> SchedulesOf(VolumePlace place, Guid? uuid) =>
-        _schedulesByPlace[place].Union(uuid is null ? [] : _schedulesByUuid[$"{uuid}"]);
+    /// <summary>The schedules of a volume. One that has moved since their last run is found by its UUID, and one that
+    /// is newer than this plan by its pool and namespace.</summary>
+    public IEnumerable<PlannedSchedule> SchedulesOf(VolumeName name, VolumePlace place, Guid? uuid) =>
+        _schedulesByPlace[place]
+            .Union(uuid is null ? [] : _schedulesByUuid[$"{uuid}"])
+            .Union(_schedulesOfAll[(place.PoolId, "")])
+            .Union(_schedulesOfAll[(place.PoolId, name.Namespace ?? "")]);
 
     public MirrorRecord? MirrorOf(VolumeName volume) => _mirrorsByMember[volume.ToString()].FirstOrDefault();
 
@@ -115,7 +123,7 @@ internal sealed class ProtectionPlan
         cover.Kind == Cover.OfMirror
             ? Mirrors is null || MirrorOf(name) is not null
             : !DriverVolumes.MayBeDeleted(name, uuid)
-                && SchedulesOf(place, uuid)
+                && SchedulesOf(name, place, uuid)
                     .Any(schedule =>
                         schedule.Defect is null
                         && schedule.Stored.Record.Schedule.Kind == cover.Kind
@@ -135,7 +143,7 @@ internal sealed class ProtectionPlan
         CoverRecord record = cover.Record;
         if (
             volume is not { MovedTo: null, IsRemoving: false, IsImporting: false }
-            || IsDeletedClaim(volume)
+            || WholePlaces.IsDeletedClaim(volume)
             || record.Accepted.Contains(volume.Id)
             || IsOfDisabledMirror(cover)
             || Protects(record, volume.Name, volume.Place, volume.Uuid)
@@ -163,11 +171,4 @@ internal sealed class ProtectionPlan
         var name = new VolumeName(Map.FindPool(cover.Home)!.Name, cover.Record.Source.TrimStart('/'));
         return reader?.Contains(name) is false ? "a schedule elsewhere" : $"schedule {name}";
     }
-
-    // Any tenant can give its volume the name of a deleted one, and go on using it.
-    private static bool IsDeletedClaim(VolumeInfo volume) =>
-        DriverVolumes.IsDeleted(volume)
-        && volume.Attachments.Active is []
-        && !volume.Targets.Contains(0)
-        && !volume.Openers.All.Any(opener => opener.Writes);
 }

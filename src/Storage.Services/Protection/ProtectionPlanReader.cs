@@ -6,7 +6,8 @@ using Storage.Volumes;
 namespace Storage.Services;
 
 /// <summary>Reads a <see cref="ProtectionPlan"/> from the pools that answer. That takes one read for each thousand
-/// schedules, covers and mirrors, and one for each group with a schedule. No volume is read.</summary>
+/// schedules, covers and mirrors, and one for each group with a schedule. The directory of a pool is read once
+/// if a schedule covers all of it or of a namespace. No volume is read.</summary>
 /// <param name="round">Leaves out the pools that do not answer.</param>
 /// <param name="cancellation">Gives up.</param>
 internal sealed class ProtectionPlanReader(PoolRound round, CancellationToken cancellation)
@@ -55,13 +56,28 @@ internal sealed class ProtectionPlanReader(PoolRound round, CancellationToken ca
         return new ProtectionPlan(map, schedules, covers, await ReadMirrorsAsync(map));
     }
 
-    private async Task<List<PlannedSchedule>> PlanAsync(Records pool, ScheduleDefects defects) =>
-        await VolumeListing.EachAsync(pool.Schedules.Where(stored => !stored.IsDamaged), async stored =>
+    private async Task<List<PlannedSchedule>> PlanAsync(Records pool, ScheduleDefects defects)
+    {
+        Dictionary<string, (VolumeName Name, bool IsFormer)> names = pool.Schedules.Exists(one => one.Record.HasAllIn)
+            ? await new VolumeNames(Store).ReadAsync(pool.Pool.Id, pool.Pool.Name, cancellation)
+            : [];
+        return await VolumeListing.EachAsync(pool.Schedules.Where(stored => !stored.IsDamaged), async stored =>
         {
             string? defect = defects.Find(pool.Pool, stored.Record);
             if (stored.Record.Volume is { } volume)
             {
                 return new PlannedSchedule(pool.Pool, stored, [new VolumePlace(volume.PoolId, volume.Id)], defect);
+            }
+
+            if (stored.Record.HasAllIn)
+            {
+                VolumePlace[] all =
+                [
+                    .. from one in names
+                    where !one.Value.IsFormer && stored.Spans(one.Value.Name)
+                    select new VolumePlace(pool.Pool.Id, one.Key),
+                ];
+                return new PlannedSchedule(pool.Pool, stored, all, defect);
             }
 
             try
@@ -79,6 +95,7 @@ internal sealed class ProtectionPlanReader(PoolRound round, CancellationToken ca
                 return new PlannedSchedule(pool.Pool, stored, [], e.Message);
             }
         });
+    }
 
     private async Task<List<MirrorRecord>?> ReadMirrorsAsync(ClusterMap map) =>
         MirrorSite.PoolIn(map) is { } pool

@@ -177,8 +177,8 @@ public sealed class ProtectionService(ServiceContext context)
         }
 
         foreach (
-            PlannedSchedule schedule in plan.SchedulesOf(volume.Place, volume.Uuid)
-                .Where(one => reader.Contains(one.Name))
+            PlannedSchedule schedule in plan.SchedulesOf(volume.Name, volume.Place, volume.Uuid)
+                .Where(one => reader.Contains(one.Name) && (!one.Stored.Record.HasAllIn || WholePlaces.Counts(volume)))
         )
         {
             shown.Schedules.Add(schedule.Name.ToString());

@@ -219,7 +219,7 @@ internal sealed class ProtectionSurvey(PoolRound round, ProtectionPlan plan, Can
         if (
             cover.Record is not { Kind: "backup", ByOperator: true, Names: [.., string name] }
             || cover.Record.Accepted.Contains(cover.Record.VolumeId)
-            || plan.ClaimOf(cover) is not { } claim
+            || plan.ClaimOf(cover) is not { Stored.Record.HasAllIn: false } claim
         )
         {
             return null;

@@ -35,7 +35,7 @@ internal sealed class ScheduleDefects(ClusterMap map, IEnumerable<BackupTargetTa
             if (!identity.Rights.IsOperator && map.FindPool(record.Volume?.PoolId ?? home.Id) is { } pool)
             {
                 VolumeName subject = record.Volume is null
-                    ? new VolumeName(pool.Name, record.Group)
+                    ? StoredSchedule.SubjectOf(record, pool.Name)
                     : VolumeName.Parse(record.Volume.Name);
                 if (identity.Rights.OnVolumes(pool, subject.Namespace) != Access.All)
                 {

@@ -22,7 +22,14 @@ internal sealed class ScheduleClaim(ServiceContext context, ScheduleTable table,
 
     /// <summary>Does work that may take longer than <see cref="ScheduleOptions.Claim"/>, and renews the claim
     /// meanwhile. The work is cancelled when the schedule is removed, replaced or taken over.</summary>
-    public async Task<T> KeepAsync<T>(Func<CancellationToken, Task<T>> work, CancellationToken cancellation)
+    /// <param name="work">The work.</param>
+    /// <param name="note">Writes the work's progress into the record of each renewal.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task<T> KeepAsync<T>(
+        Func<CancellationToken, Task<T>> work,
+        Action<ScheduleRecord> note,
+        CancellationToken cancellation
+    )
     {
         TimeSpan length = context.Schedules.Claim;
         using var lost = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -33,6 +40,7 @@ internal sealed class ScheduleClaim(ServiceContext context, ScheduleTable table,
             {
                 ScheduleRecord next = _stored.Record.Clone();
                 next.ActAt = (context.Time.GetUtcNow() + length).ToUnixTimeMilliseconds();
+                note(next);
                 if (!await TryReplaceAsync(next, cancellation))
                 {
                     throw new ServiceException(ErrorCode.Conflict, "the schedule was changed during its run");

@@ -43,11 +43,13 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
 
     private VolumeName Name => seen.NameIn(pool.Name);
 
-    // How long the try may take. A job does the long work of a backup.
+    // How long the try may take for one volume or group. A job does the long work of a backup.
     private TimeSpan Patience =>
         _record.Schedule is { HasTarget: false, Freeze: true }
             ? Options.Claim + (2 * Context.Freezes.LongestCall)
             : Options.Claim;
+
+    private bool IsSweep => _record is { HasAllIn: true, Schedule.HasTarget: false };
 
     /// <summary>Makes the try.</summary>
     /// <returns>Whether this gateway has completed a run.</returns>
@@ -64,13 +66,15 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
 
         Outcome outcome;
         _record.Schedule.ClearError();
-        using var patience = new CancellationTokenSource(Patience, Context.Time);
+        using var patience = new CancellationTokenSource(IsSweep ? Timeout.InfiniteTimeSpan : Patience, Context.Time);
         using var giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellation, patience.Token);
         try
         {
             _ = Timing;
             outcome = await (
-                Patience == Options.Claim ? ActAsync(giveUp.Token) : claim.KeepAsync(ActAsync, giveUp.Token)
+                IsSweep || Patience > Options.Claim
+                    ? claim.KeepAsync(ActAsync, NoteProgress, giveUp.Token)
+                    : ActAsync(giveUp.Token)
             );
         }
         catch (Exception e)
@@ -101,6 +105,13 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         _record.ActAt = Now + (long)Options.Claim.TotalMilliseconds;
     }
 
+    // A run may work until the next one is due, unless volumes fail.
+    private void NoteProgress(ScheduleRecord renewal)
+    {
+        MissFrom(_record.Sweep?.Failed > 0 ? Now : Timing.After(_record.Due));
+        (renewal.Sweep, renewal.MissedFrom) = (_record.Sweep?.Clone(), _record.MissedFrom);
+    }
+
     // Of several due times that have passed, only the last one gets a run.
     private void PassOverMissedRuns()
     {
@@ -111,10 +122,13 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
                 // A clock that was ahead has planned this run. The time comes back even if the timing fails.
                 (long planned, _record.Due, _record.MissedFrom) = (_record.Due, Now, 0);
                 _record.Schedule.MissedRuns = 0; // it has counted due times that never came
+                _record.Sweep = null;
                 _record.Due = Timing.GoBack(planned, _record.Due);
             }
 
-            (_record.Due, long passed) = _record.Job.Length == 0 ? Timing.CatchUp(_record.Due, Now) : (_record.Due, 0);
+            bool hasBegun = _record.Job.Length > 0 || _record.Sweep is not null;
+            (_record.Due, long passed) = hasBegun ? (_record.Due, 0) : Timing.CatchUp(_record.Due, Now);
+            _record.FailedRounds = passed > 0 ? 0 : _record.FailedRounds;
             _record.Schedule.MissedRuns += _record.IsPaused ? 0 : passed;
         }
         catch (ServiceException)
@@ -133,7 +147,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
     {
         // Only a failure that is no refusal can leave operations under way.
         _record.Owner = Failure is null or VolumeException or ServiceException ? 0 : _record.Owner;
-        _record.IsPaused = outcome == Outcome.Paused;
+        (_record.IsPaused, _record.Sweep) = (outcome == Outcome.Paused, null);
         if (outcome is Outcome.Done or Outcome.Skipped or Outcome.Paused)
         {
             _record.Schedule.MissedRuns += outcome == Outcome.Skipped ? 1 : 0;
@@ -143,7 +157,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             }
 
             ScheduleTiming.Plan(_record, _record.Due, Timing.After(_record.Due));
-            (_record.MissedFrom, _record.Tries, _record.Job) = (0, 0, "");
+            (_record.MissedFrom, _record.Tries, _record.Job, _record.FailedRounds) = (0, 0, "", 0);
             return;
         }
 
@@ -151,6 +165,13 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         MissFrom(outcome == Outcome.Pending ? Timing.After(_record.Due) : Now);
         double delay = Options.RetryDelay.TotalMilliseconds * (1 << Math.Clamp(_record.Tries++, 0, 5));
         _record.ActAt = Now + (long)(Math.Min(delay, Every) * (0.75 + (Context.Store.Random.NextDouble() / 2)));
+        if (outcome == Outcome.Failed && _record.FailedRounds > 0)
+        {
+            // Each round reads all volumes, and one of them may fail for ever. The next due time is not put off.
+            double pause = Options.RetryDelay.TotalMilliseconds * Math.Pow(4, Math.Min(_record.FailedRounds, 16));
+            _record.ActAt = Math.Max(Now, (long)Math.Min(Now + pause, Timing.After(_record.Due)));
+            _record.Lead = _record.Lead == 0 ? 0 : Math.Max(_record.Lead, _record.ActAt - Now);
+        }
     }
 
     private async Task<Outcome> ActAsync(CancellationToken cancellation)
@@ -164,8 +185,19 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             Freezes = Context.Freezes,
         };
         VolumeInfo? volume = null;
-        VolumeName subject = new(pool.Name, _record.Group);
-        if (_record.Volume is null)
+        VolumeName subject = StoredSchedule.SubjectOf(_record, pool.Name);
+        if (_record.HasAllIn)
+        {
+            if (
+                subject.Namespace is { } inside
+                && await Context.Store.Namespaces.GetNamespaceAsync(pool.Name, inside, cancellation).OrNullAsync()
+                    is null
+            )
+            {
+                return Outcome.Ended;
+            }
+        }
+        else if (_record.Volume is null)
         {
             if (await Context.Store.Groups.GetGroupAsync(subject, cancellation).OrNullAsync() is null)
             {
@@ -195,7 +227,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             caller,
             (rights, map) =>
                 map.FindPool(subject.Pool) is { } there && rights.OnVolumes(there, subject.Namespace) == Access.All,
-            "the right to write where the volume or group is now",
+            "the right to write where its volumes are now",
             cancellation
         );
         if (_record.Schedule.HasTarget)
@@ -211,11 +243,13 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         FreezeWish wish = FreezeResults.WishOf(_record.Schedule.Freeze, _record.Schedule.RequireFreeze);
         GuestFreezer? freezer = wish == FreezeWish.None ? null : new(fenced.Store, Context.Freezes, caller, wish);
         var unfrozen = new UnfrozenVolumes();
-        var snapshots = new ScheduledSnapshots(fenced, Name.ShortName, _record, freezer, unfrozen);
+        ScheduledSnapshots NewSnapshots() => new(fenced, Name.ShortName, _record, freezer, unfrozen);
+        ScheduledSnapshots snapshots = NewSnapshots();
         await (
-            volume is null
-                ? snapshots.RunAsync(subject, caller, cancellation)
-                : snapshots.RunAsync(volume, cancellation)
+            IsSweep
+                ? new ScheduledSweep(fenced, _record, NewSnapshots, unfrozen, Patience).RunAsync(subject, cancellation)
+            : volume is null ? snapshots.RunAsync(subject, caller, cancellation)
+            : snapshots.RunAsync(volume, cancellation)
         );
         _record.Schedule.LastSnapshot = snapshots.Wanted;
         return Succeed(unfrozen.Summary);

@@ -18,7 +18,17 @@ public sealed class ScheduleService(ClusterServices services)
 
     private ServiceContext Context => services.Context;
 
-    /// <summary>Creates a schedule. The caller needs to write the volume or the group's volumes.</summary>
+    /// <summary>Makes <see cref="CreateScheduleRequest.All"/> of what a user has typed; empty if both are null.
+    /// </summary>
+    /// <param name="pool">A pool.</param>
+    /// <param name="inside">A namespace, with or without its pool.</param>
+    public static string PlaceOf(string? pool, string? inside) =>
+        inside is null ? pool ?? ""
+        : inside.Contains('/') && (pool is null || inside.StartsWith(pool + "/", StringComparison.Ordinal)) ? inside
+        : $"{pool ?? VolumeName.DefaultPool}/{inside}";
+
+    /// <summary>Creates a schedule. The caller needs to write the volume, the group's volumes, or the pool or
+    /// namespace.</summary>
     /// <exception cref="ServiceException">A value is out of range, the name has a schedule with other settings, or the
     /// namespace has too many.</exception>
     public async Task<Schedule> CreateAsync(
@@ -200,7 +210,10 @@ public sealed class ScheduleService(ClusterServices services)
         && (one.Schedule.Freeze, one.Schedule.RequireFreeze) == (other.Schedule.Freeze, other.Schedule.RequireFreeze);
 
     private static bool HaveSameWork(ScheduleRecord one, ScheduleRecord other) =>
-        (one.VolumeUuid, one.Group, one.Schedule.Target) == (other.VolumeUuid, other.Group, other.Schedule.Target);
+        HaveSameSubject(one, other) && one.Schedule.Target == other.Schedule.Target;
+
+    private static bool HaveSameSubject(ScheduleRecord one, ScheduleRecord other) =>
+        (one.VolumeUuid, one.Group, one.HasAllIn) == (other.VolumeUuid, other.Group, other.HasAllIn);
 
     private static bool HaveSameTimes(ScheduleRecord one, ScheduleRecord other) =>
         ScheduleTiming.AreSame(one.Schedule, other.Schedule);
@@ -214,7 +227,7 @@ public sealed class ScheduleService(ClusterServices services)
         {
             // Rules remove backups by the volume's name, so they go on to remove those from before a restore. The
             // backups of any other volume of that name must not push out the former one's.
-            bool isSameData = isRestored || (next.VolumeUuid, next.Group) == (before.VolumeUuid, before.Group);
+            bool isSameData = isRestored || HaveSameSubject(next, before);
             next.Tag = isSameData && next.Schedule.HasTarget && before.Schedule.HasTarget ? before.Tag : next.Tag;
             return;
         }
@@ -261,9 +274,9 @@ public sealed class ScheduleService(ClusterServices services)
         CancellationToken cancellation
     )
     {
-        if ((request.Volume.Length > 0) == (request.Group.Length > 0))
+        if (((string[])[request.Volume, request.Group, request.All]).Count(text => text.Length > 0) != 1)
         {
-            throw Invalid("a schedule is for a volume or for a group: name one of the two");
+            throw Invalid("a schedule is for a volume, a group, a namespace or a pool: name one of them");
         }
 
         var record = new ScheduleRecord
@@ -271,6 +284,25 @@ public sealed class ScheduleService(ClusterServices services)
             Schedule = new Schedule(),
             Tag = Context.Store.Random.Next().ToString("x8", CultureInfo.InvariantCulture),
         };
+        if (request.All.Length > 0)
+        {
+            var place = BackupPlace.Parse(request.All);
+            await Context.Rights.RequireAsync(caller, place.Pool, place.Namespace, Access.All, cancellation);
+            await JobService.RequireLevelAsync(
+                Context,
+                "schedules of pools and namespaces",
+                cancellation,
+                FormatLevel.PoolSchedules
+            );
+            if (place.Namespace is not null)
+            {
+                await Context.Store.Namespaces.GetNamespaceAsync(place.Pool, place.Namespace, cancellation);
+            }
+
+            record.AllIn = place.Namespace ?? "";
+            return (StoredSchedule.SubjectOf(record, place.Pool), record);
+        }
+
         if (request.Group.Length > 0)
         {
             var name = VolumeName.Parse(request.Group);
@@ -366,7 +398,7 @@ public sealed class ScheduleService(ClusterServices services)
         {
             throw new ServiceException(
                 ErrorCode.Full,
-                $"{name.Tenant} has {most} schedules, which is the limit: remove one, or put volumes into a group"
+                $"{name.Tenant} has {most} schedules, which is the limit: remove one, or cover all volumes by one"
             );
         }
     }

@@ -10,7 +10,7 @@ internal static class ScheduledBackups
     /// <summary>How the series of all schedules begin.</summary>
     public const string SeriesPrefix = "schedule-";
 
-    /// <summary>What a schedule asks for, under the present name of its volume or group.</summary>
+    /// <summary>What a schedule asks for, under the present name of what it covers.</summary>
     public static CreateBackupRequest RequestOf(ScheduleRecord record, VolumeName subject)
     {
         var request = new CreateBackupRequest
@@ -21,7 +21,12 @@ internal static class ScheduledBackups
             Freeze = record.Schedule.Freeze,
             RequireFreeze = record.Schedule.RequireFreeze,
         };
-        if (record.Volume is null)
+        if (record.HasAllIn)
+        {
+            request.All = subject.Tenant;
+            request.DoneSince = record.FailedRounds > 0 ? Times.Text(record.Due) : "";
+        }
+        else if (record.Volume is null)
         {
             request.Group = subject.ToString();
         }
@@ -64,6 +69,7 @@ internal static class ScheduledBackups
         }
 
         (record.Schedule.LastJob, record.Job) = (job.Id, job.Done ? "" : job.Id);
+        record.FailedRounds += record.HasAllIn && job.State == JobStates.Failed ? 1 : 0;
         return !job.Done ? null
             : job.State == JobStates.Cancelled ? job
             : job.ThrowUnlessSucceeded();

@@ -26,6 +26,11 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
 
     public static string KeyOf(VolumeName name) => $"{name.Namespace}/{name.ShortName}";
 
+    /// <summary>The group of a schedule that has no volume. For a whole pool it is an empty name, and for a namespace
+    /// that and a slash.</summary>
+    public static VolumeName SubjectOf(ScheduleRecord record, string pool) =>
+        new(pool, record.AllIn.Length > 0 ? record.AllIn + "/" : record.Group);
+
     public static StoredSchedule Of(string key, ScheduleRecord record) => new(key, record, record.ToByteArray());
 
     public static StoredSchedule Decode(string key, byte[] bytes)
@@ -52,6 +57,9 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
     public bool IsOperators(ClusterMap map) =>
         Record.ByOperator || Submitters.IsOperator(map, Record.Schedule.Submitter);
 
+    /// <summary>Whether it covers a whole pool or namespace that has a volume of its own pool.</summary>
+    public bool Spans(VolumeName volume) => Record.HasAllIn && (Record.AllIn == "" || Record.AllIn == volume.Namespace);
+
     public VolumeName NameIn(string pool) => new(pool, Key.TrimStart('/'));
 
     public StoredSchedule With(Action<ScheduleRecord> change)
@@ -69,6 +77,11 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
     {
         Schedule shown = Record.Schedule.Clone();
         shown.Name = NameIn(pool).ToString();
+        if (Record.HasAllIn)
+        {
+            shown.All = NameIn(pool).Tenant;
+        }
+
         if (IsDamaged)
         {
             (shown.State, shown.Error) = ("damaged", "its record is damaged: remove the schedule, and create it again");

@@ -111,6 +111,17 @@ internal static class ScheduleFinder
         IEnumerable<PoolInfo> pools = inquiry.VolumePools.Where(pool => isRestored || pool.Id == volume.PoolId);
         await ScanAsync(inquiry, pools, null, async one =>
         {
+            if (
+                isRestored
+                && one.Record.Schedule.HasTarget
+                && one.Pool.Id == volume.PoolId
+                && one.Stored.Spans(volume.Name)
+            )
+            {
+                inquiry.Add(one.With(DependentFate.Follows, $"protects the restored volume {volume.Name}"));
+                return;
+            }
+
             bool isBound = one.Record.VolumeUuid == volume.Uuid.ToString();
             if (isBound ? !isRestored : !await WasOfNamesakeAsync(inquiry, one.Record))
             {
