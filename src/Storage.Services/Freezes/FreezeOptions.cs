@@ -29,6 +29,9 @@ public sealed record FreezeOptions
     /// <summary>How long a caller waits until an agent has found a guest that has just started or migrated.</summary>
     internal TimeSpan Discovery => Survey + Answer;
 
+    /// <summary>How long a job or run passes over the further guests of an agent that has not answered.</summary>
+    internal TimeSpan Silence => 6 * Answer;
+
     /// <summary>How long an agent may take from a caller's confirmation to the freeze.</summary>
     internal TimeSpan UntilFrozen => Flush + (2 * Answer);
 

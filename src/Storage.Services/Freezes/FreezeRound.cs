@@ -1,7 +1,6 @@
 using Storage.Block;
 using Storage.Contracts;
 using Storage.Contracts.Records;
-using Storage.Volumes;
 using Step = Storage.Contracts.Records.FreezeCallRecord.Types.Step;
 
 namespace Storage.Services;
@@ -26,6 +25,9 @@ internal sealed class FreezeRound(
             .Select(disk => new FreezeCall(store, options, disk.Volume, disk.Note!)),
     ];
 
+    // The calls whose notes may have been replaced meanwhile.
+    private readonly HashSet<FreezeCall> _doubted = [];
+
     /// <summary>The volumes as they were before the freeze.</summary>
     public IReadOnlyList<VolumeInfo> Volumes { get; } = [.. disks.Select(disk => disk.Volume)];
 
@@ -33,31 +35,39 @@ internal sealed class FreezeRound(
     /// got another disk.</summary>
     public bool IsOutdated =>
         _calls.Exists(call => call.Step == Step.Outdated)
-        || _calls.DistinctBy(call => call.Guest.Uuid).Count() < _calls.Count
         || disks.Any(disk =>
-            !disk.Volume.IsShare
-            && (
-                disk.Note is null
-                    ? UsersOf(disk.Volume).Any(IsNew)
-                    : CallOf(disk.Volume)!.Step == Step.Absent && UsersOf(disk.Volume).Any()
-            )
+            disk.Note is null
+                ? GuestNotes.IsNewlyUsed(disk.Volume, store.Time, options)
+                : GuestNotes.IsInUse(disk.Volume) && _doubted.Contains(CallOf(disk.Volume)!)
         );
 
     /// <summary>Freezes the guests.</summary>
-    /// <param name="silent">The agents that have not answered; further ones are added.</param>
+    /// <param name="silent">When agents have failed to answer; further ones are added.</param>
     /// <param name="cancellation">Gives up.</param>
-    public async Task FreezeAsync(HashSet<string> silent, CancellationToken cancellation)
+    public async Task FreezeAsync(Dictionary<string, long> silent, CancellationToken cancellation)
     {
         foreach (FreezeCall call in _calls)
         {
-            if (silent.Contains(call.Guest.Agent))
+            if (silent.TryGetValue(call.Guest.Agent, out long at) && store.Time.GetElapsedTime(at) < options.Silence)
             {
                 call.PassOver();
+                continue;
             }
-            else if (!_calls.Exists(other => other.Step == Step.Frozen && other.Guest.Uuid == call.Guest.Uuid))
+
+            // If the guest is frozen already, this call stands for an older note.
+            if (!_calls.Exists(other => other.Step == Step.Frozen && other.Guest.Uuid == call.Guest.Uuid))
             {
                 await call.FreezeAsync(cancellation);
-                silent.UnionWith(call.IsUnanswered ? [call.Guest.Agent] : []);
+            }
+
+            if (call.IsUnanswered)
+            {
+                silent[call.Guest.Agent] = store.Time.GetTimestamp();
+            }
+
+            if (HasFoundNoGuest(call))
+            {
+                _doubted.Add(call);
             }
         }
     }
@@ -75,7 +85,7 @@ internal sealed class FreezeRound(
     {
         foreach ((VolumeInfo volume, GuestRecord? note) in disks)
         {
-            if (CallOf(volume)?.Step == Step.Absent && UsersOf(volume).Any())
+            if (CallOf(volume)?.Step == Step.Absent && GuestNotes.IsInUse(volume))
             {
                 await GuestNotes.ForgetAsync(store.Client, volume, note!, cancellation);
             }
@@ -89,13 +99,13 @@ internal sealed class FreezeRound(
         FreezeCall? call = CallOf(now);
         VolumeInfo? before = Volumes.FirstOrDefault(one => one.Place == now.Place);
         string? guest = call?.Guest.Name;
-        bool isWithoutGuest = call is null or { Step: Step.Absent } or { IsUnanswered: true };
+        bool isWithoutGuest = HasFoundNoGuest(call);
         if (now.IsShare)
         {
             return FreezeResults.Of(FreezeResults.Share);
         }
 
-        if (isWithoutGuest && before is not null && !UsersOf(before).Any() && !UsersOf(now).Any())
+        if (isWithoutGuest && before is not null && !GuestNotes.IsInUse(before) && !GuestNotes.IsInUse(now))
         {
             return FreezeResults.Of(FreezeResults.Stopped, guest);
         }
@@ -103,7 +113,7 @@ internal sealed class FreezeRound(
         string? reason = call?.Step switch
         {
             _ when before is null => "the volume has joined the group meanwhile",
-            _ when !UsersOf(before).Any() && isWithoutGuest => "a client has opened the volume meanwhile",
+            _ when !GuestNotes.IsInUse(before) && isWithoutGuest => "a client has opened the volume meanwhile",
             null or Step.Absent => "the volume is in use, but no hypervisor's agent ('storage libvirt agent') has a "
                 + "running guest with it as a disk of its own",
             Step.Frozen or Step.Held => now.Openers.HaveSeveralWriters ? "another client writes the volume too" : null,
@@ -120,12 +130,8 @@ internal sealed class FreezeRound(
             .Select(call => call.Guest)
             .Where(guest => guest.Disks.Except(Volumes.Select(volume => volume.Uuid.ToString())).Any());
 
-    private static IEnumerable<VolumeOpener> UsersOf(VolumeInfo volume) =>
-        volume.Openers.All.Where(opener => opener.Snapshot == 0 && opener.ClientCount + opener.AbsentCount > 0);
-
-    private bool IsNew(VolumeOpener opener) =>
-        Math.Abs(store.Time.GetUtcNow().ToUnixTimeMilliseconds() - opener.SinceUnixMilliseconds)
-        < options.Discovery.TotalMilliseconds;
+    private static bool HasFoundNoGuest(FreezeCall? call) =>
+        call is null or { Step: Step.Asked or Step.Absent } or { IsUnanswered: true };
 
     private FreezeCall? CallOf(VolumeInfo volume) =>
         disks.FirstOrDefault(disk => disk.Volume.Place == volume.Place).Note is { } note

@@ -15,14 +15,14 @@ internal sealed record MarkedSnapshot(VolumeInfo Part, FreezeResult Result)
 }
 
 /// <summary>Takes snapshots while their volumes' guests are frozen, and marks each with the result. One instance serves
-/// one command, job or run of a schedule, and waits only once for an agent that does not answer.</summary>
+/// one command, job or run of a schedule, and remembers the agents that do not answer.</summary>
 /// <param name="store">The volumes.</param>
 /// <param name="options">The time limits.</param>
 /// <param name="caller">Takes warnings. Its rights decide which further disks of a guest are taken.</param>
 /// <param name="wish">Whether a freeze has to succeed.</param>
 internal sealed class GuestFreezer(VolumeStore store, FreezeOptions options, Caller caller, FreezeWish wish)
 {
-    private readonly HashSet<string> _silentAgents = [];
+    private readonly Dictionary<string, long> _silentAgents = [];
     private readonly SnapshotSets _sets = new(store);
 
     /// <summary>A further condition for the other disks of a guest.</summary>

@@ -41,6 +41,38 @@ internal static class GuestNotes
         }
     }
 
+    /// <summary>Reads a volume's note, and waits for it while an agent may be about to write the first one.</summary>
+    public static async ValueTask<GuestRecord?> WaitAsync(
+        VolumeStore store,
+        FreezeOptions options,
+        VolumeInfo volume,
+        CancellationToken cancellation
+    )
+    {
+        GuestRecord? note;
+        while (
+            (note = await FindAsync(store.Client, volume, cancellation)) is null
+            && IsNewlyUsed(volume, store.Time, options)
+        )
+        {
+            await Task.Delay(options.Survey / 3, store.Time, cancellation);
+        }
+
+        return note;
+    }
+
+    /// <summary>Whether clients have a volume itself open, not only its snapshots.</summary>
+    public static bool IsInUse(VolumeInfo volume) => UsersOf(volume).Any();
+
+    /// <summary>Whether a disk was opened so lately that no agent may have seen its guest yet.</summary>
+    public static bool IsNewlyUsed(VolumeInfo volume, TimeProvider time, FreezeOptions options) =>
+        !volume.IsShare
+        && UsersOf(volume)
+            .Any(opener =>
+                Math.Abs(time.GetUtcNow().ToUnixTimeMilliseconds() - opener.SinceUnixMilliseconds)
+                < options.Discovery.TotalMilliseconds
+            );
+
     /// <summary>Stores a note. A removed volume gets none.</summary>
     public static async ValueTask WriteAsync(
         IObjectClient client,
@@ -63,6 +95,9 @@ internal static class GuestNotes
     ) =>
         await HeaderOf(client, volume)
             .TryChangeAsync(new RecordChanges().Expect(Key, note.ToByteArray()).Remove(Key), cancellation);
+
+    private static IEnumerable<VolumeOpener> UsersOf(VolumeInfo volume) =>
+        volume.Openers.All.Where(opener => opener.Snapshot == 0 && opener.ClientCount + opener.AbsentCount > 0);
 
     private static RecordObject HeaderOf(IObjectClient client, VolumeInfo volume) =>
         new(client, volume.PoolId, volume.HeaderObject);

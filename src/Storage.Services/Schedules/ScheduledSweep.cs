@@ -102,7 +102,7 @@ internal sealed class ScheduledSweep(
 
         // The first disk of a guest brings the others along.
         string? guest = record.Schedule.Freeze
-            ? (await GuestNotes.FindAsync(Store.Client, volume, cancellation))?.Uuid
+            ? (await GuestNotes.WaitAsync(Store, context.Freezes, volume, cancellation))?.Uuid
             : null;
         while (guest is not null && !_busyGuests.Add(guest))
         {

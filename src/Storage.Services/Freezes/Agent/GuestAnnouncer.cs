@@ -4,8 +4,8 @@ using Storage.Volumes;
 
 namespace Storage.Services;
 
-/// <summary>Finds the volumes of a hypervisor's guests, and keeps their <see cref="GuestNotes"/> true. A guest that does
-/// not change costs a few reads for each disk once a minute.</summary>
+/// <summary>Finds the volumes of a hypervisor's guests, and keeps their <see cref="GuestNotes"/> true. A guest that
+/// does not change costs a few reads for each disk once a minute.</summary>
 /// <param name="context">The agent's process.</param>
 /// <param name="agent">The agent's name.</param>
 /// <param name="listen">Told each pool in which a note is about to name the agent.</param>
