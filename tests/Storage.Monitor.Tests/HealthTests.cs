@@ -52,6 +52,7 @@ public sealed class HealthTests
             { "JOB_FAILED", "job 1-a: no room" },
             { "PROTECTION_LAPSED", "volume vm1: it gets no backups" },
             { "SCHEDULE_MISSED", "schedule nightly was due" },
+            { "SCHEDULE_NOT_FROZEN", "schedule nightly: vm1" },
             { "MIRROR_LATE", "late one" },
             { "MIRROR_SPLIT", "split one" },
             { "MIRROR_FAILING", "failing one" },
@@ -448,6 +449,9 @@ public sealed class HealthTests
                 break;
             case "SCHEDULE_MISSED":
                 _quorum = _quorum with { Jobs = new JobHealth(["schedule nightly was due"], []) };
+                break;
+            case "SCHEDULE_NOT_FROZEN":
+                _quorum = _quorum with { Jobs = JobHealth.None with { NotFrozen = ["schedule nightly: vm1: paused"] } };
                 break;
             case "MIRROR_UNCHECKED":
                 _quorum = _quorum with { Mirrors = MirrorHealth.Unchecked };

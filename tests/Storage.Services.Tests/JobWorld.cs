@@ -61,6 +61,7 @@ internal sealed class JobWorld
                 Name = name ?? $"process {store.Client.ClientId}",
                 Jobs = options ?? Quick,
                 Schedules = QuickSchedules,
+                Freezes = Simulation.Freezes.SimulatedHypervisor.Quick,
             }
         );
     }

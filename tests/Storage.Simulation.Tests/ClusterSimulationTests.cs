@@ -112,6 +112,7 @@ public sealed class ClusterSimulationTests
     [InlineData("clones", 4)]
     [InlineData("groups", 4)]
     [InlineData("jobs", 20)]
+    [InlineData("freezes", 10)]
     [InlineData("sites", 4)]
     [InlineData("mirrors", 2)]
     [InlineData("s3", 8)]

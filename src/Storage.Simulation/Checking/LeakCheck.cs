@@ -87,6 +87,9 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
             [
                 remover.Do(() => remover.Workload!.RemoveListedAsync(Cluster.OperatorObjects.Jobs)),
                 remover.Do(() => remover.Workload!.RemoveListedAsync(Cluster.OperatorObjects.Schedules)),
+                .. cluster.Scenario.Hypervisors > 0
+                    ? [remover.Do(() => remover.Workload!.RemoveListedAsync("volume_freezes."))]
+                    : (Task[])[],
             ];
             clock.AwaitAll(records, TimeSpan.FromSeconds(30), "the records of jobs are not removed");
             var other = new PoolRemoveRequest

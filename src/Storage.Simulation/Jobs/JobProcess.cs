@@ -55,6 +55,7 @@ internal sealed class JobProcess : ForwardingClient, IObjectClient
                 Name = name,
                 Jobs = s_jobs,
                 Schedules = s_schedules,
+                Freezes = Freezes.SimulatedHypervisor.Quick,
             }
         );
     }

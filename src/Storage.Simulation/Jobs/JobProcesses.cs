@@ -27,6 +27,9 @@ internal sealed class JobProcesses(SimulatedCluster cluster, IObjectClient clien
     public static bool IsExpected(Exception failure) =>
         ServiceException.CodeOf(failure) is not (ErrorCode.Internal or ErrorCode.Damaged or ErrorCode.Invalid);
 
+    /// <summary>Whether a line of a log has a stack trace, as only that of a bug does.</summary>
+    public static bool TellsOfBug(string line) => line.Contains("   at ", StringComparison.Ordinal);
+
     /// <summary>One of the gateways; it may be dead.</summary>
     public ClusterServices AnyGateway() => _gateways[draws.Next(_gateways.Length)].Services;
 
@@ -79,7 +82,8 @@ internal sealed class JobProcesses(SimulatedCluster cluster, IObjectClient clien
     private JobProcess Start(string name, int steps) =>
         new(new DyingCommand(cluster, client, steps), name, time, draws);
 
-    private JobProcess StartDisturbed(string name, int within)
+    /// <summary>Starts a process that may be killed or paused within some steps.</summary>
+    public JobProcess StartDisturbed(string name, int within)
     {
         int fate = IsCalm ? 0 : draws.Next(4);
         JobProcess process = Start(name, fate >= 2 ? draws.Next(within) : int.MaxValue);
@@ -114,10 +118,9 @@ internal sealed class JobProcesses(SimulatedCluster cluster, IObjectClient clien
         }
     }
 
-    // Only the log of a bug has a stack trace.
     private void Note(string line)
     {
-        _bug ??= line.Contains("   at ", StringComparison.Ordinal) ? line : null;
+        _bug ??= TellsOfBug(line) ? line : null;
         if (line.StartsWith("taking over", StringComparison.Ordinal))
         {
             cluster.Coverage.Count("job.taken_over");

@@ -294,6 +294,36 @@ internal static class NamedScenarios
         },
         new Scenario
         {
+            Name = "freezes",
+            JobGateways = 2,
+            Hypervisors = 2,
+            Monitors = 1,
+            MaxOsds = 3,
+            PgCount = 2,
+            Operators = 0,
+            LockShare = 0,
+            SnapshotShare = 0,
+            UpgradeShare = 0,
+            MonitorChangeShare = 0,
+            Clients = 0,
+            Volumes = 0,
+            Objects = 1,
+            DisksVary = false,
+            CommitLatency = TimeSpan.FromMilliseconds(1),
+            Duration = TimeSpan.FromSeconds(5),
+            FaultInterval = TimeSpan.FromSeconds(4),
+            FaultLength = 0.3,
+            Faults = Mix(
+                (FaultKind.ClockStep, 2),
+                (FaultKind.ClockLeap, 1),
+                (FaultKind.CrashOsd, 2),
+                (FaultKind.Pause, 1),
+                (FaultKind.BreakConnections, 3),
+                (FaultKind.SlowNetwork, 1)
+            ),
+        },
+        new Scenario
+        {
             Name = "s3",
             S3Gateways = 2,
             LockShare = 0,

@@ -89,7 +89,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         }
 
         MirrorWorkload? mirrors = StartMirrors();
-        JobWorkload? jobs = StartJobs();
+        Workload? jobs = StartJobs();
         RivalMoves? rivals = StartRivalMoves();
         BeaconNode[] beacons =
         [
@@ -370,7 +370,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         return workload;
     }
 
-    private JobWorkload? StartJobs()
+    private Workload? StartJobs()
     {
         if (cluster.Scenario.JobGateways == 0)
         {
@@ -379,7 +379,10 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
 
         var node = new ClientNode(cluster, cluster.Scenario.Clients + 7, history, clock.OnBroken, isIdle: true);
         node.Start();
-        var workload = new JobWorkload(cluster, node.Loop!, node.Client!, cluster.NextRandom());
+        Workload workload =
+            cluster.Scenario.Hypervisors > 0
+                ? new Freezes.FreezeWorkload(cluster, node.Loop!, node.Client!, cluster.NextRandom())
+                : new JobWorkload(cluster, node.Loop!, node.Client!, cluster.NextRandom());
         node.Loop!.Run(_ => workload.Start(clock.OnBroken), null);
         return workload;
     }

@@ -197,6 +197,10 @@ public sealed record Scenario
     /// after any step. Only without upgrades: jobs need the newest formats.</summary>
     public int JobGateways { get; init; }
 
+    /// <summary>Hypervisors between which a guest migrates while it is frozen for snapshots: 0, or 2 and more. That
+    /// takes the place of the jobs, and needs <see cref="JobGateways"/>.</summary>
+    public int Hypervisors { get; init; }
+
     /// <summary>Whether two sites mirror a group of volumes to each other: 0 or 1.</summary>
     public int Mirrors { get; init; }
 
@@ -318,6 +322,7 @@ public sealed record Scenario
             || Cloners < 0
             || Groupers < 0
             || JobGateways < 0
+            || (Hypervisors != 0 && (Hypervisors < 2 || JobGateways == 0))
             || Sites is not (1 or 2)
             || Mirrors is not (0 or 1)
             || S3Gateways < 0
@@ -445,6 +450,7 @@ public sealed record Scenario
             ("cloners", Cloners),
             ("groupers", Groupers),
             ("job_gateways", JobGateways),
+            ("hypervisors", Hypervisors),
             ("sites", Sites),
             ("mirrors", Mirrors),
             ("s3_gateways", S3Gateways),
@@ -522,6 +528,7 @@ public sealed record Scenario
             "mirrors" => this with { Mirrors = (int)number },
             "sites" => this with { Sites = (int)number },
             "job_gateways" => this with { JobGateways = (int)number },
+            "hypervisors" => this with { Hypervisors = (int)number },
             "groupers" => this with { Groupers = (int)number },
             "fault_length" => this with { FaultLength = number },
             "duration_s" => this with { Duration = TimeSpan.FromSeconds(number) },

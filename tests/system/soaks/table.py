@@ -321,6 +321,13 @@ def soaks(seed: int) -> list[Soak]:
             [*HOSTS, *SMALL_GUEST, *debian("debootstrap", "pgrep:procps"), disk(5)],
         ),
         Soak(
+            "libvirt-freeze",
+            "",
+            "A guest is frozen through Debian 13's libvirt, and is thawed after kills, a migration and a hung cluster.",
+            [Run(8)],
+            [*HOSTS, *SMALL_GUEST, *debian("debootstrap", "pgrep:procps"), disk(5)],
+        ),
+        Soak(
             "receivers",
             "[-k NAME]",
             "Debian 13's OpenSMTPD, Alertmanager, ntfy and rsyslog take notifications and the audit log, and its nginx "
