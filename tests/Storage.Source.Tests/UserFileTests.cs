@@ -31,6 +31,7 @@ public sealed partial class UserFileTests
         "src/Storage.MappedVolumes/Host/KernelFiles.cs",
         "src/Storage.Nodes/Administration/DashboardAccess.cs",
         "src/Storage.Nodes/Enrolment.cs",
+        "src/Storage.Nodes/Libvirt/HoldProgram.cs",
         "src/Storage.Nodes/NodeUpgrade.cs",
         "src/Storage.Nodes/Processes/DaemonAccount.cs",
         "src/Storage.Nodes/Processes/DaemonProcess.cs",
