@@ -39,6 +39,7 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
         {
             line.Text = disk.ToLibvirtXml(request.Libvirt);
             line.Advice.Add(AdviceOnLibvirt(disk, request.Libvirt));
+            line.Advice.Add(new GuestConfinement().Advise(disk.Socket, disk.Certificates));
             return line;
         }
 
@@ -77,6 +78,7 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
         if (request.IsForLibvirt)
         {
             line.Text = disk.ToLibvirtXml(request.Target ?? "vda");
+            line.Advice.Add(new GuestConfinement().Advise(socket.Path, null));
             return line;
         }
 
