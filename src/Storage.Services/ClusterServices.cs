@@ -40,6 +40,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Attaches volumes to nodes, and detaches them.</summary>
     public AttachmentService Attachments => field ??= new(context);
 
+    /// <summary>The attachments of a hypervisor's guests.</summary>
+    public GuestAttachmentService GuestAttachments => field ??= new(context);
+
     /// <summary>Keeps a block gateway's vhost-user sockets; commands reach it through that gateway's API.</summary>
     public VhostService Vhost => field ??= new(context);
 

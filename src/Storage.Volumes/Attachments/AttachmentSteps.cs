@@ -38,6 +38,10 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
     /// <summary>The time since the first step.</summary>
     public TimeSpan Elapsed => store.Time.GetElapsedTime(_began);
 
+    /// <summary>How long a living gateway may take to react: it takes up a request with its next sign of life.
+    /// </summary>
+    public TimeSpan Reaction => store.LockTimes.Beat * 4;
+
     /// <summary>Begins a round, once no command changes the volume as a whole.</summary>
     /// <exception cref="VolumeException">A command goes on doing so, or the volume is gone or was moved.</exception>
     public async ValueTask<VolumeAttachments> ReadAsync()
@@ -119,6 +123,22 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
         }
 
         return allDead;
+    }
+
+    /// <summary>Has these openers forget the clients that are not connected, and tells whether all that remain are
+    /// dead.</summary>
+    /// <param name="openers">The openers that stand in the way.</param>
+    /// <param name="refusal">Makes the exception for an opener whose gateway is alive and keeps its clients.</param>
+    public async ValueTask<bool> HaveLeftAsync(VolumeOpener[] openers, Func<VolumeOpener, VolumeException> refusal)
+    {
+        await AskAsync(
+            openers.Where(opener => opener.AbsentCount > 0 || opener.ClientCount == 0),
+            GatewayRequest.Forget
+        );
+        return await HaveDiedAsync(openers, refusal, opener => opener.AbsentCount == opener.ClientCount
+                ? store.LockTimes.Patience
+            : opener.AbsentCount > 0 ? Reaction
+            : TimeSpan.Zero);
     }
 
     /// <summary>The lock, if its owner is none of the openers that stay; else null.</summary>

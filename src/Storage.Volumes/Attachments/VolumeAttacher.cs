@@ -13,8 +13,13 @@ public sealed record DetachOutcome(VolumeInfo Volume, IReadOnlyList<string> Deta
 /// Names of nodes are those of <see cref="NodeNames.Parse"/>.</summary>
 public sealed class VolumeAttacher(VolumeStore store)
 {
-    // A living gateway takes up a request with its next sign of life.
-    private TimeSpan Reaction => store.LockTimes.Beat * 4;
+    // The other attachments that a new one may join.
+    private enum Company
+    {
+        None,
+        Source, // of a live migration
+        Readers,
+    }
 
     /// <summary>Reserves a volume for the clients of a node. Those that have it open already go on.</summary>
     /// <param name="name">The volume.</param>
@@ -25,17 +30,29 @@ public sealed class VolumeAttacher(VolumeStore store)
     /// <returns>The volume with the attachment.</returns>
     /// <exception cref="VolumeException">The volume is attached elsewhere or in the other mode, or a client has it open
     /// that would lose its access.</exception>
-    public async ValueTask<VolumeInfo> AttachAsync(
+    public ValueTask<VolumeInfo> AttachAsync(
         VolumeName name,
         string node,
         bool isReadOnly = false,
         bool isMigration = false,
         CancellationToken cancellation = default
+    ) => AttachAsync(name, node, isReadOnly, isMigration ? Company.Source : Company.None, cancellation);
+
+    /// <summary>The same for clients that only read, beside other nodes that only read.</summary>
+    internal ValueTask<VolumeInfo> AttachReaderAsync(VolumeName name, string node, CancellationToken cancellation) =>
+        AttachAsync(name, node, isReadOnly: true, Company.Readers, cancellation);
+
+    private async ValueTask<VolumeInfo> AttachAsync(
+        VolumeName name,
+        string node,
+        bool isReadOnly,
+        Company company,
+        CancellationToken cancellation
     )
     {
         await store.Guards.ExpectLevelAsync(FormatLevel.Attachments, cancellation);
         AttachmentSteps steps = await BeginAsync(name, cancellation);
-        while (!await TryAttachAsync(steps, new(node, AttachmentState.Attached, isReadOnly, Now()), isMigration))
+        while (!await TryAttachAsync(steps, new(node, AttachmentState.Attached, isReadOnly, Now()), company))
         {
             await steps.PauseAsync();
         }
@@ -211,7 +228,7 @@ public sealed class VolumeAttacher(VolumeStore store)
         VolumeInfo volume,
         VolumeAttachment? own,
         VolumeAttachment wanted,
-        bool isMigration
+        Company company
     )
     {
         VolumeAttachments attachments = volume.Attachments;
@@ -229,23 +246,30 @@ public sealed class VolumeAttacher(VolumeStore store)
             );
         }
 
-        if (attachments.Active.Count(record => record != own) >= (isMigration ? VolumeAttachments.MostActive : 1))
+        VolumeAttachment[] others = [.. attachments.Active.Where(record => record != own)];
+        (int most, string advice) = company switch
         {
-            throw new VolumeException(
-                VolumeProblem.InUse,
-                attachments.InUse(volume.Name).Message
-                    + (isMigration ? "; two attachments are the limit" : ", or add --live-migration if its guest moves")
-            );
+            Company.None => (1, ", or add --live-migration if its guest moves"),
+            Company.Source => (VolumeAttachments.MostActive, "; two attachments are the limit"),
+            _ when others.All(record => record.IsReadOnly) => (
+                VolumeAttachments.MostReaders,
+                $"; {VolumeAttachments.MostReaders} nodes that only read are the limit"
+            ),
+            _ => (1, ""),
+        };
+        if (others.Length >= most)
+        {
+            throw new VolumeException(VolumeProblem.InUse, attachments.InUse(volume.Name).Message + advice);
         }
     }
 
-    private async ValueTask<AttachmentSteps> BeginAsync(VolumeName name, CancellationToken cancellation)
+    internal async ValueTask<AttachmentSteps> BeginAsync(VolumeName name, CancellationToken cancellation)
     {
         VolumeGuards.RefuseSnapshot(name);
         return new AttachmentSteps(store, await store.GetAsync(name, cancellation), cancellation);
     }
 
-    private async ValueTask<bool> TryAttachAsync(AttachmentSteps steps, VolumeAttachment wanted, bool isMigration)
+    private async ValueTask<bool> TryAttachAsync(AttachmentSteps steps, VolumeAttachment wanted, Company company)
     {
         VolumeAttachments before = await steps.ReadAsync();
 
@@ -259,7 +283,7 @@ public sealed class VolumeAttacher(VolumeStore store)
 
         store.Guards.RefuseUnlessWhole(steps.Info);
         VolumeGuards.RefuseShare(steps.Info, "be attached to a node");
-        RefuseConflict(steps.Info, own, wanted, isMigration);
+        RefuseConflict(steps.Info, own, wanted, company);
         wanted =
             own is not null && NodeNames.AddsDomain(own.Name, wanted.Name) ? wanted with { Name = own.Name } : wanted;
         VolumeAttachments after = before.Without(own is null ? [] : [own]).With(wanted);
@@ -299,22 +323,12 @@ public sealed class VolumeAttacher(VolumeStore store)
             }
 
             VolumeOpener[] users = [.. steps.Openers.Where(opener => MayServe(opener, ending))];
-            await steps.AskAsync(
-                users.Where(opener => opener.AbsentCount > 0 || opener.ClientCount == 0),
-                GatewayRequest.Forget
-            );
-            bool areGone = await steps.HaveDiedAsync(
-                users,
-                opener => new VolumeException(
-                    VolumeProblem.InUse,
-                    $"volume {steps.Info.Name} is still open for {opener.Describe()}: first "
-                        + $"{VolumeUse.HowToEnd(steps.Info, steps.Info.Name, [opener])}. Or add --force to cut that node off"
-                ),
-                opener =>
-                    opener.AbsentCount == opener.ClientCount ? store.LockTimes.Patience
-                    : opener.AbsentCount > 0 ? Reaction
-                    : TimeSpan.Zero
-            );
+            bool areGone = await steps.HaveLeftAsync(users, opener => new VolumeException(
+                VolumeProblem.InUse,
+                $"volume {steps.Info.Name} is still open for {opener.Describe()}: first "
+                    + VolumeUse.HowToEnd(steps.Info, steps.Info.Name, [opener])
+                    + ". Or add --force to cut that node off"
+            ));
             if (areGone && await steps.TryEvictAndStoreAsync(before.Without(ending), users))
             {
                 return new DetachOutcome(steps.Info, [.. ending.Select(record => record.Name)]);
@@ -386,7 +400,7 @@ public sealed class VolumeAttacher(VolumeStore store)
         // gateway is alive, it drops the one node's clients by itself, and the other node's go on.
         VolumeOpener[] users = [.. steps.Openers.Where(opener => MayServe(opener, ending))];
         await steps.AskAsync(users, GatewayRequest.Look);
-        if (users.Any(opener => ServesOthers(opener, ending)) && steps.Elapsed < Reaction)
+        if (users.Any(opener => ServesOthers(opener, ending)) && steps.Elapsed < steps.Reaction)
         {
             return null;
         }

@@ -13,8 +13,11 @@ public sealed class VolumeAttachments
     /// <summary>The header's attribute.</summary>
     internal const string Attribute = "attachments";
 
-    /// <summary>The most attachments at once: the source and the target of a live migration.</summary>
+    /// <summary>The most attachments at once if one may write: the source and the target of a live migration.</summary>
     internal const int MostActive = 2;
+
+    /// <summary>The most attachments at once if all are read-only.</summary>
+    internal const int MostReaders = 256;
 
     /// <summary>The most fenced names that a volume remembers; beyond that it forgets the oldest.</summary>
     internal const int MostFenced = 64;
