@@ -56,7 +56,11 @@ public sealed class VhostServer : IVhostSockets, IDisposable
     /// </summary>
     public string? Problem => _unserved.Values.FirstOrDefault();
 
-    private string Folder => _first.Options.Folder;
+    /// <inheritdoc/>
+    public string Folder => _first.Options.Folder;
+
+    /// <inheritdoc/>
+    public IReadOnlyList<string> HostNames => _first.Options.HostNames;
 
     /// <summary>For a gateway without portals: announces the <see cref="Problem"/> as that of portals without
     /// addresses, now and at each change. Without a problem it announces null, which takes no portal id.</summary>

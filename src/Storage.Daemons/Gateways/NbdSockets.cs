@@ -7,6 +7,7 @@ using Storage.Gateway;
 using Storage.Hosting;
 using Storage.Nbd;
 using Storage.Reactor;
+using Storage.Reactor.Files;
 using Storage.Reactor.Sockets;
 
 namespace Storage.Daemons.Gateways;
@@ -47,6 +48,12 @@ internal static class NbdSockets
         {
             SocketFile.Clear(path);
             server.Listen(new UnixDomainSocketEndPoint(path));
+            if (isNodes && socketPath is null)
+            {
+                // Where daemons have no users of their own, this socket lies outside of the folder of disks' sockets.
+                AccessList.Inherit(path, Path.Combine(context.Home.Folder, DaemonUser.SocketFolder));
+            }
+
             File.SetUnixFileMode(path, SocketFile.Mode);
         }
 

@@ -6,6 +6,13 @@ public interface IVhostSockets
     /// <summary>The sockets that a gateway may have.</summary>
     const int Most = 4096;
 
+    /// <summary>Where the sockets are.</summary>
+    string Folder { get; }
+
+    /// <summary>The names by which their guests match attachments; the machine's name in the cluster comes first.
+    /// </summary>
+    IReadOnlyList<string> HostNames { get; }
+
     /// <summary>What the sockets serve.</summary>
     IReadOnlyCollection<VhostExport> Exports { get; }
 

@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using System.Text;
 using Storage.Coding;
+using Storage.Reactor.Files;
 
 namespace Storage.Reactor.Sockets;
 
@@ -23,6 +24,7 @@ public static class SocketFile
         try
         {
             socket.Bind(new UnixDomainSocketEndPoint(path));
+            AccessList.Remove(path); // QEMU's user may inherit an entry, which is meant for the sockets of disks
             File.SetUnixFileMode(path, Mode);
             socket.Listen();
             return socket;

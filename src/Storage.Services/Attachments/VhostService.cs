@@ -68,7 +68,12 @@ public sealed class VhostService(ServiceContext context)
         await ExpectMapAsync(cancellation);
         IVhostSockets sockets = await RequireAsync(caller, cancellation);
         VhostSocket[] all = await LookUpAsync([.. sockets.Exports], cancellation);
-        return new VhostSockets { Sockets = { all.OrderBy(socket => socket.Volume, StringComparer.Ordinal) } };
+        return new VhostSockets
+        {
+            Sockets = { all.OrderBy(socket => socket.Volume, StringComparer.Ordinal) },
+            Folder = sockets.Folder,
+            Host = sockets.HostNames is [var host, ..] ? host : "",
+        };
     }
 
     /// <summary>Removes the sockets of one volume or snapshot, or those of all that no longer exist.</summary>
