@@ -21,6 +21,7 @@ internal static class CommandAudit
         "mirror",
         "s3",
         "lost",
+        "libvirt",
     ];
 
     // A command that is not listed counts as a change.
@@ -41,6 +42,8 @@ internal static class CommandAudit
         "attachments",
         "attach-line",
         "showmapped",
+        "hook", // libvirt waits for it, also while the monitors are away
+        "agent",
     ];
 
     // These only show something unless an option says what to set.

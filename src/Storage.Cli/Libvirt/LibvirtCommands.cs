@@ -11,6 +11,11 @@ internal static class LibvirtCommands
         StorageCommand.Group(
             "libvirt",
             "Gives volumes to the libvirt guests of this machine.",
+            LibvirtSetupCommand.Build(),
+            LibvirtDiskCommands.Attach(),
+            LibvirtDiskCommands.Detach(),
+            LibvirtDiskCommands.List(),
+            LibvirtHookCommand.Build(),
             AgentCommands.Agent(),
             AgentCommands.Hold(),
             AgentCommands.Thaw()

@@ -27,7 +27,7 @@ public sealed record NodeFile(
     public const string DefaultFolder = "/var/lib/storage";
 
     /// <summary>Where an operator's own files are; on a machine that is no node also its identity.</summary>
-    internal const string SettingsFolder = "/etc/storage";
+    public const string SettingsFolder = "/etc/storage";
 
     /// <summary>The name of the file in a node's folder.</summary>
     public const string FileName = "node.json";

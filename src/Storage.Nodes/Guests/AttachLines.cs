@@ -122,7 +122,7 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
         }
     }
 
-    private static IEnumerable<string> AdviceOnVolume(Volume volume)
+    internal static IEnumerable<string> AdviceOnVolume(Volume volume)
     {
         if (volume.Encrypted)
         {

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Xml;
 using System.Xml.Linq;
 using Storage.Coding;
@@ -64,6 +65,10 @@ public sealed class LibvirtGuest
         }
     }
 
+    /// <summary>The process id of its QEMU; null unless it was read from a status file.</summary>
+    internal int? ProcessId =>
+        int.TryParse(Domain.Parent?.Attribute("pid")?.Value, CultureInfo.InvariantCulture, out int id) ? id : null;
+
     /// <summary>The element <c>domain</c>.</summary>
     internal XElement Domain { get; }
 
@@ -92,10 +97,23 @@ public sealed class LibvirtGuest
         }
     }
 
+    /// <summary>The same for a file among libvirt's, which also has others; null if it is no guest's.</summary>
+    internal static LibvirtGuest? TryParse(string xml)
+    {
+        try
+        {
+            return Parse(xml);
+        }
+        catch (OperatorException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>The element of one of its <see cref="Disks"/>.</summary>
     internal XElement ElementOf(LibvirtDisk disk) => DiskElements.First(element => TargetOf(element) == disk.Target);
 
-    private static string TargetOf(XElement disk) => disk.Element("target")?.Attribute("dev")?.Value ?? "";
+    internal static string TargetOf(XElement disk) => disk.Element("target")?.Attribute("dev")?.Value ?? "";
 
     private static DiskNote? ReadNote(XElement note) =>
         note.Attribute("source")?.Value is { } source

@@ -69,11 +69,27 @@ public sealed record LibvirtSetup
     public static LibvirtSetup Read() =>
         TryRead() ?? throw new OperatorException("this hypervisor is not set up: run 'storage libvirt setup' first.");
 
+    /// <summary>Whether the hook sees to a disk. It does so for a pasted one that uses this machine's gateway. Of other
+    /// pasted disks it knows neither the cluster, nor the name under which their gateway sees this machine.</summary>
+    public bool Manages(LibvirtDisk disk) =>
+        !disk.IsShareable
+        && (
+            disk.Note is not null
+            || (
+                disk.Export is null
+                    ? ApiSocket is not null && disk.Server == NbdServer
+                    : Path.GetDirectoryName(disk.Source) is var folder
+                        && (folder == LinkFolder || folder == VhostFolder)
+            )
+        );
+
     /// <summary>Replaces the file.</summary>
     internal void Write() => JsonFile.Publish(Path.Combine(Folder, FileName), this, LibvirtJson.Default.LibvirtSetup);
 }
 
 /// <summary>JSON of a hypervisor's files.</summary>
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower, WriteIndented = true)]
+[JsonSerializable(typeof(GuestMemo))]
 [JsonSerializable(typeof(LibvirtSetup))]
+[JsonSerializable(typeof(VolumeHold))]
 internal sealed partial class LibvirtJson : JsonSerializerContext;

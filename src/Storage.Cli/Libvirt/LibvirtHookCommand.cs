@@ -1,0 +1,59 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Nodes.Libvirt;
+
+namespace Storage.Cli.Libvirt;
+
+/// <summary><c>libvirt hook</c>, which the script of <c>libvirt setup</c> calls. Scripts of older releases stay in
+/// place, so this command line never changes.</summary>
+internal static class LibvirtHookCommand
+{
+    public static Verb Build()
+    {
+        var operation = new Argument<string>("OPERATION")
+        {
+            Description =
+                "libvirt's migrate, restore, prepare or release, with the guest's XML as the input; or catch-up.",
+        };
+        operation.AcceptOnlyFromAmong("migrate", "restore", "prepare", "release", "catch-up");
+        var reason = new Option<string?>("--reason") { HelpName = "TEXT", Description = "Why the guest has stopped." };
+        var libvirt = new Option<int>("--libvirt") { HelpName = "PID", Description = "The libvirt that calls." };
+        return new Verb(
+            "hook",
+            "What libvirt runs when a guest starts, stops or arrives. 'catch-up' makes up for missed detaches.",
+            "storage libvirt hook catch-up"
+        )
+        {
+            operation,
+            reason,
+            libvirt,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                LibvirtHook hook = LibvirtSetup.Read().OpenHook(SystemLog.Write);
+                switch (run.Get(operation))
+                {
+                    case "migrate":
+                        await Console.Out.WriteAsync(hook.Migrate(ReadGuest()));
+                        return 0;
+                    case "restore":
+                        hook.Restore(ReadGuest());
+                        return 0;
+                    case "prepare":
+                        await hook.PrepareAsync(ReadGuest(), run.Get(libvirt), cancellation);
+                        return 0;
+                    case "release":
+                        return await hook.ReleaseAsync(ReadGuest(), run.Get(reason) ?? "-", cancellation)
+                            ? 0
+                            : Verb.Failure;
+                    default:
+                        await hook.CatchUpAsync(cancellation);
+                        return 0;
+                }
+            }
+        );
+    }
+
+    private static LibvirtGuest ReadGuest() =>
+        LibvirtGuest.Parse(UserText.Decode(UserText.ReadFileOrInput("-", LibvirtGuest.LongestXml)));
+}
