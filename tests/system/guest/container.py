@@ -10,7 +10,7 @@ import kit
 
 # The kernel's settings can only be read, and there are neither cgroups nor disks. The first process reaps orphans.
 BOOT = """
-mkdir changes work root
+mkdir -p changes work root
 mount -t overlay -o "lowerdir=$0,upperdir=changes,workdir=work" system root
 cd root
 mount -t proc none proc
@@ -29,7 +29,8 @@ exec chroot . bash -c 'touch /run/booted; sleep infinity & wait'
 
 
 class Container:
-    """A system with `packages`, which is installed once into artifacts/debian/`name`. Its changes go to `folder`.
+    """A system with `packages`, which is installed once into artifacts/debian/`name`. Its changes go to `folder`,
+    from which it can boot again.
 
     `shares` maps its folders to those of this machine. It has the network of the command `outer`, which enters a host,
     or else that of this machine.
@@ -45,7 +46,7 @@ class Container:
     ) -> None:
         system = kit.ROOT / "artifacts/debian" / name
         kit.run(kit.ROOT / "tests/system/guest/install-debian", system, *packages, seconds=1800)
-        folder.mkdir()
+        folder.mkdir(exist_ok=True)
         self.folder = folder
         self._servers: list[subprocess.Popen[bytes]] = []
         words = [*outer, "unshare", "--mount", "--pid", "--ipc", "--uts", "--kill-child", "sh", "-ec", BOOT, system]

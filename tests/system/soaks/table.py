@@ -328,6 +328,14 @@ def soaks(seed: int) -> list[Soak]:
             [*HOSTS, *SMALL_GUEST, *debian("debootstrap", "pgrep:procps"), disk(5)],
         ),
         Soak(
+            "libvirt-hook",
+            "[-k NAME]",
+            "Debian 13's libvirt drives the volumes: a guest is backed up frozen, migrates, outlasts a power cut of "
+            "all hosts and is restored in place, and second starts are refused.",
+            [Run(15)],
+            [*HOSTS, *SMALL_GUEST, *debian("debootstrap", "pgrep:procps"), disk(6)],
+        ),
+        Soak(
             "receivers",
             "[-k NAME]",
             "Debian 13's OpenSMTPD, Alertmanager, ntfy and rsyslog take notifications and the audit log, and its nginx "
