@@ -1,31 +1,21 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using Storage.MappedVolumes.Host;
 using Storage.Services;
 
 namespace Storage.MappedVolumes;
 
 /// <summary>Brings a machine's maps and mounts back while their cluster may still be starting.</summary>
-public static class BootRestore
+internal static class BootRestore
 {
     private static readonly TimeSpan s_betweenRounds = TimeSpan.FromSeconds(1);
 
     // Longer than the search for a monitor, which has the better message.
     private static readonly TimeSpan s_longestLookUp = TimeSpan.FromSeconds(40);
 
-    /// <summary>Has systemd go on with what is still missing, so that the boot need not wait any longer.</summary>
-    /// <param name="options">Names the program.</param>
-    /// <param name="arguments">Its arguments for a restore without a time limit.</param>
-    /// <returns>The unit's name; null if systemd does not look after these maps.</returns>
-    public static string? TryContinueLater(MapperOptions options, params string[] arguments) =>
-        options is { UsesSystemd: true, UsesExternalServers: false, Folder: MapRegistry.DefaultFolder }
-            ? BootUnit.StartLate([.. options.Program, .. arguments])
-            : null;
-
     /// <summary>Tries in rounds, so that the maps of a pool that is down do not keep the others from their turns.
     /// </summary>
     /// <returns>A message for each map that has failed, or whose cluster has not answered in time.</returns>
-    internal static async Task<IReadOnlyList<string>> RunAsync(
+    public static async Task<IReadOnlyList<string>> RunAsync(
         IEnumerable<MapRecord> records,
         Func<MapRecord, CancellationToken, Task> restore,
         TimeSpan patience,
@@ -71,7 +61,7 @@ public static class BootRestore
 
     /// <summary>Limits the reading of a volume's header, which would wait for as long as its OSDs are down.</summary>
     /// <exception cref="MapException">The time is up.</exception>
-    internal static async Task<T> LookUpAsync<T>(
+    public static async Task<T> LookUpAsync<T>(
         Func<CancellationToken, Task<T>> lookUp,
         CancellationToken cancellation
     )

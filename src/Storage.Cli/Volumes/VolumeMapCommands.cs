@@ -175,20 +175,10 @@ internal static class VolumeMapCommands
             async (run, cancellation) =>
             {
                 TimeSpan patience = run.Get(wait) ? TimeSpan.MaxValue : s_clusterAtBoot;
-                long began = TimeProvider.System.GetTimestamp();
                 IReadOnlyList<string>[] failures = await Task.WhenAll(
                     Mapper.RestoreAsync(patience, cancellation),
                     ShareMountCommands.Mounter.RestoreAsync(patience, cancellation)
                 );
-                if (
-                    failures.Any(some => some.Count > 0)
-                    && TimeProvider.System.GetElapsedTime(began) >= patience
-                    && BootRestore.TryContinueLater(new MapperOptions(), "mapper", "start", wait.Name) is { } unit
-                )
-                {
-                    ServiceCalls.Warn($"{unit} goes on waiting for the cluster");
-                }
-
                 Report([.. failures.SelectMany(some => some)]);
             }
         );
