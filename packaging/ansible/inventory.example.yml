@@ -2,6 +2,7 @@ storage:
   vars:
     storage_repository: https://packages.example.org/storage
     storage_repository_key: "{{ inventory_dir }}/storage.asc"
+    storage_open_firewall: true
   hosts:
     node1:
       storage_address: 10.0.0.11

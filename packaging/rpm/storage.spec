@@ -28,8 +28,11 @@ the command that creates, joins and runs a cluster.
 %config(noreplace) /etc/storage/storage.conf
 /usr/bin/storage
 /usr/lib/storage
+/usr/lib/firewalld/services/storage.xml
+/usr/lib/systemd/system/machine-.scope.d
 /usr/lib/systemd/system/storage*
 /usr/lib/udev/rules.d/*
 /usr/share/bash-completion/completions/storage
+/usr/share/selinux/packages/storage_cluster.cil
 %doc /usr/share/doc/storage
 %doc /usr/share/man/man1/storage.1.gz

@@ -77,6 +77,14 @@ public static class SharedAddress
             );
         }
 
+        result.Advice.Add(
+            "a firewall has to let VRRP (IP protocol 112) through between these nodes, or each of them takes the "
+                + "address; firewalld's service 'storage' does"
+        );
+        result.Advice.Add(
+            "with SELinux, keepalived's check needs the package's module storage_cluster, or else "
+                + "'setsebool -P keepalived_connect_any on'"
+        );
         return result;
     }
 

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Xunit;
 
 namespace Storage.Source.Tests;
@@ -59,6 +60,48 @@ public sealed class PackagingTests
         Assert.Contains("terminationGracePeriodSeconds: 90", mapper);
         Assert.Matches(@"(?m)^ +nsenter\b", Repository.Read("packaging/fill-image"));
     }
+
+    [Theory]
+    [InlineData("daemon.conf")]
+    [InlineData("storage-hypervisor.service")]
+    [InlineData("storage-maps.service")]
+    public void LibvirtComesAfterWhatServesDisksButIsNotStoppedWithIt(string unit)
+    {
+        string text = Repository.Read("packaging/systemd/" + unit);
+        Assert.Contains("\nBefore=libvirtd.service virtqemud.service libvirt-guests.service\n", text);
+        Assert.DoesNotMatch(@"(?m)^(?!Before=|#).*virt", text);
+    }
+
+    // A program without the label would stay in systemd's domain, which may not connect to other daemons.
+    [Fact]
+    public void SelinuxKnowsEachProgramThatAUnitStarts()
+    {
+        string[] labeled =
+        [
+            .. Regex
+                .Matches(
+                    Repository.Read("packaging/selinux/storage_cluster.cil"),
+                    @"filecon ""(.*)"" file storage_cluster_program"
+                )
+                .Select(match => match.Groups[1].Value),
+        ];
+        string[] programs =
+        [
+            .. from unit in Repository.Files(".service")
+            from Match start in Regex.Matches(Repository.Read(unit), @"(?m)^Exec\w+=-?(/\S*storage\S*)")
+            from folder in (string[])["/package/", "/builds/1.6.0.AbCd/"]
+            select start.Groups[1].Value.Replace("/current/", folder),
+        ];
+        Assert.NotEmpty(programs);
+        Assert.All(programs, program => Assert.Contains(labeled, pattern => Regex.IsMatch(program, $"^{pattern}$")));
+    }
+
+    [Fact]
+    public void TheManualHasThePackagesRulesForAppArmor() =>
+        Assert.Contains(
+            $"```text\n{Regex.Replace(Repository.Read("packaging/apparmor/libvirt-qemu"), "(?m)^#.*\n", "")}```",
+            Repository.Read("docs/operate/security.md")
+        );
 
     // Units stop in the reverse order of their start, and systemctl waits only for the unit that it was given.
     [Fact]

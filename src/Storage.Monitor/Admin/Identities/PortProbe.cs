@@ -9,6 +9,7 @@ namespace Storage.Monitor.Admin;
 /// <summary>Finds out before daemons depend on it whether a port can be reached, and by packets of full size.</summary>
 public static class PortProbe
 {
+    private const string FirewallHint = "firewalld needs the service 'storage', and ufw the profile 'Storage'";
     private const int MostPorts = 16;
     private const int EchoBytes = 32 << 10;
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(3);
@@ -23,7 +24,7 @@ public static class PortProbe
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         patience.CancelAfter(s_patience);
         using var client = new TcpClient();
-        string silence = "does not answer: a firewall drops its packets, or the machine is off";
+        string silence = $"does not answer: a firewall drops its packets, or the machine is off ({FirewallHint})";
         try
         {
             await client.ConnectAsync(IPAddress.Parse(address.Host), address.Port, patience.Token);
@@ -41,6 +42,11 @@ public static class PortProbe
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
             return $"{address} {silence}";
+        }
+        catch (SocketException e) when (e.SocketErrorCode == SocketError.HostUnreachable)
+        {
+            // This is also how firewalld refuses.
+            return $"{address} cannot be reached: a firewall refuses, or the machine is off ({FirewallHint})";
         }
         catch (Exception e) when (e is SocketException or IOException)
         {

@@ -13,6 +13,10 @@ storage_location: {}
 storage_monitors: 3
 storage_join_options: []
 
+# Whether a running firewalld or ufw is told to let everybody reach the node's ports. For firewalld you can name a zone.
+storage_open_firewall: false
+storage_firewall_zone: ""
+
 # The disks that are to have OSDs, and options of 'storage osd add', such as [--encrypt]. No disk is ever wiped.
 storage_disks: []
 storage_disk_options: []

@@ -12,6 +12,10 @@
 - name: Install the package
   ansible.builtin.import_tasks: install.yml
 
+- name: Open the firewall
+  ansible.builtin.import_tasks: firewall.yml
+  when: storage_open_firewall | bool and not ansible_check_mode
+
 - name: Create or join the cluster
   ansible.builtin.import_tasks: join.yml
   when: not ansible_check_mode
