@@ -11,9 +11,9 @@ namespace Storage.Nodes.Guests;
 /// <param name="Advice">What is left for the operator to do.</param>
 public sealed record ConfinementReport(string? Protection, IReadOnlyList<string> Changes, IReadOnlyList<string> Advice);
 
-/// <summary>Lets libvirt's guests reach a gateway's NBD and vhost sockets, but never its <c>api.sock</c>, where
-/// AppArmor or SELinux confines them. The package's rules cover the usual places, and this adds what a machine lacks.
-/// The files' own permissions are left alone.</summary>
+/// <summary>Lets libvirt's guests reach a gateway's NBD and vhost sockets where AppArmor or SELinux confines
+/// them. The package's rules cover the usual places, and this adds what a machine lacks. No rule covers
+/// <c>api.sock</c>. The files' own permissions are left alone.</summary>
 public sealed class GuestConfinement
 {
     private readonly IGuestRules[] _protections;
