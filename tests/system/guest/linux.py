@@ -30,7 +30,8 @@ from pathlib import Path
 from typing import Self
 
 HERE = Path(__file__).resolve().parent
-BOOT_SECONDS = 300
+BOOT_SECONDS = 900
+KERNEL_OPTIONS = "console=ttyS0 loglevel=5 panic=-1 mitigations=off net.ifnames=0 cryptomgr.notests"
 
 
 class GuestError(Exception):
@@ -80,7 +81,8 @@ class Linux:
     only read. The guest can write to /control, which is the folder `control` here until the guest is closed. With
     `counts_time` its clock follows its instructions, so that daemons meet their time limits on a busy machine too.
     With `tap`, its network card is that device of this machine, in place of `ports`. `devices` are further arguments
-    of QEMU.
+    of QEMU, and `kernel_options` of Linux. `image` is another folder that build-linux has filled. `disk` is a qcow2
+    file over that image's root.img, which keeps the guest's changes for its next boot.
     """
 
     def __init__(
@@ -92,8 +94,11 @@ class Linux:
         counts_time: bool = False,
         tap: str | None = None,
         devices: Sequence[str] = (),
+        kernel_options: str = "",
+        image: Path | None = None,
+        disk: Path | None = None,
     ) -> None:
-        image = self.image()
+        image = image or self.image()
         self._work = Path(tempfile.mkdtemp(prefix="storage-linux-"))
         self.control = self._work / "control"
         self.control.mkdir()
@@ -105,8 +110,9 @@ class Linux:
         command += ["-icount", "shift=0"] if counts_time else []
         command += ["-m", f"{memory_mib}M", "-nodefaults", "-display", "none", "-no-reboot"]
         command += ["-kernel", str(image / "kernel"), "-initrd", str(image / "initrd")]
-        command += ["-append", "console=ttyS0 loglevel=5 panic=-1 mitigations=off net.ifnames=0 cryptomgr.notests"]
-        command += ["-drive", f"file={image / 'root.img'},format=raw,if=none,id=root,snapshot=on"]
+        command += ["-append", f"{KERNEL_OPTIONS} {kernel_options}"]
+        root = f"{disk},format=qcow2,cache=unsafe" if disk else f"{image / 'root.img'},format=raw,snapshot=on"
+        command += ["-drive", f"file={root},if=none,id=root"]
         command += ["-device", "virtio-blk-pci,drive=root"]  # the first disk is /dev/vda
         command += ["-serial", f"file:{self._work / 'console'}", "-device", "virtio-rng-pci"]
         command += ["-chardev", f"socket,id=commands,fd={theirs.fileno()}", "-device", "virtio-serial-pci"]
@@ -156,6 +162,10 @@ class Linux:
     def console(self) -> str:
         """What the kernel has written to its console, which takes warnings and worse. `dmesg` has the rest."""
         return (self._work / "console").read_text(errors="replace")
+
+    def wait_until_off(self, seconds: float) -> None:
+        """Waits until the guest has switched itself off."""
+        self._qemu.wait(seconds)
 
     def close(self) -> None:
         """Cuts the guest's power."""

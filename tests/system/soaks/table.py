@@ -239,6 +239,14 @@ def soaks(seed: int) -> list[Soak]:
             [*LINUX_GUEST, *PACKAGING, disk(5)],
         ),
         Soak(
+            "protections",
+            "",
+            "A node and its libvirt, in a Linux guest, run with SELinux enforcing, lose their power, and come back "
+            "with AppArmor and firewalls.",
+            [Run(30)],
+            [*LINUX_GUEST, *PACKAGING, *debian("qemu-img:qemu-utils"), disk(7)],
+        ),
+        Soak(
             "packages",
             "",
             "Builds .deb and .rpm for both processors, and tries their signed repository with apt, dnf and rpm.",
