@@ -179,7 +179,7 @@ internal static class VolumeMapCommands
                     Mapper.RestoreAsync(patience, cancellation),
                     ShareMountCommands.Mounter.RestoreAsync(patience, cancellation)
                 );
-                Report([.. failures.SelectMany(some => some)]);
+                return Report([.. failures.SelectMany(some => some)]);
             }
         );
     }
