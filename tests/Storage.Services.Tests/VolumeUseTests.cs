@@ -71,6 +71,21 @@ public sealed class VolumeUseTests
             }
         });
 
+    [Fact]
+    public void TheUseOfAnAttachedVolumeHasToEndBeforeItsAttachment() =>
+        WhileUsedBy(ClientKinds.Vhost, async services =>
+        {
+            await services.Attachments.AttachAsync(new() { Volume = Disk, Node = "node1" }, Listener, default);
+            VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() =>
+                services.Volumes.RenameAsync(new() { Volume = Disk, NewName = "other" }, Listener, default)
+            );
+            Assert.Contains(
+                "first stop that guest or unplug its disk. Then detach it",
+                refusal.Message,
+                StringComparison.Ordinal
+            );
+        });
+
     [Theory]
     [InlineData(ClientKinds.Unknown, "storage volume reconnect pool/disk")]
     [InlineData(ClientKinds.Nbd, "virsh blockresize GUEST DISK 1073741824B")]

@@ -186,7 +186,8 @@ public sealed class GuestAttacher(VolumeStore store)
     private static VolumeException OpenElsewhere(AttachmentSteps steps, VolumeOpener opener) =>
         new(
             VolumeProblem.InUse,
-            $"volume {steps.Info.Name} is in use: it is open for {opener.Describe()}. Stop that guest or client first"
+            $"volume {steps.Info.Name} is in use: it is open for {opener.Describe()}. First "
+                + VolumeUse.HowToEnd(steps.Info, steps.Info.Name, [opener])
         );
 
     private ValueTask<VolumeInfo> AttachAsync(

@@ -89,18 +89,24 @@ public sealed class VolumeAttachments
         new(
             VolumeProblem.InUse,
             All.FirstOrDefault(record => record.State != AttachmentState.Attached && record.Matches(names)) is { } ended
-                ? $"volume {volume} was detached from {ended.Name} by force: stop its guest there, then say 'storage "
-                    + $"volume attach {volume} --to {ended.Name}' if it is to have the volume again"
+                ? $"volume {volume} was detached from {ended.Name} by force: stop its guest there, or unmount and "
+                    + $"disconnect the disk. Then say 'storage volume attach {volume} --to {ended.Name}' if it is to "
+                    + "have the volume again"
                 : $"volume {volume} is attached to {ActiveNames()}, and this client is "
                     + $"{(names.Count == 0 ? "not known by a name" : "known as " + string.Join(" and ", names))}: "
                     + $"see 'storage volume attachments {volume}'"
         );
 
     /// <summary>The refusal of what cannot be done to an attached volume.</summary>
-    internal VolumeException InUse(VolumeName volume) =>
+    /// <param name="volume">The volume.</param>
+    /// <param name="ending">How to end its use, without which the detach would be refused; null if it is not open.
+    /// </param>
+    internal VolumeException InUse(VolumeName volume, string? ending = null) =>
         new(
             VolumeProblem.InUse,
-            $"volume {volume} is attached to {ActiveNames()}: detach it first ('storage volume detach {volume}')"
+            $"volume {volume} is attached to {ActiveNames()}: "
+                + (ending is null ? "detach it first" : $"first {ending}. Then detach it")
+                + $" ('storage volume detach {volume}')"
         );
 
     /// <summary>Adds a record as the newest, in place of one with the same name.</summary>

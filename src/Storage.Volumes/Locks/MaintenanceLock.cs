@@ -86,7 +86,9 @@ internal sealed class MaintenanceLock
             // The attachments of a moved volume have gone with it; those that stay behind only serve to undo the move.
             if (head.Attachments.Active.Count > 0 && !evenIfAttached && volume.MovedTo is null)
             {
-                throw head.Attachments.InUse(volume.Name);
+                VolumeOpener[] users = [.. head.Openers.All.Where(one => one is { Snapshot: 0, ClientCount: > 0 })];
+                string? ending = users.Length == 0 ? null : VolumeUse.HowToEnd(volume, volume.Name, users);
+                throw head.Attachments.InUse(volume.Name, ending);
             }
 
             if (!evenIfExported && volume.MovedTo is null)
