@@ -61,10 +61,7 @@ internal static class BootRestore
 
     /// <summary>Limits the reading of a volume's header, which would wait for as long as its OSDs are down.</summary>
     /// <exception cref="MapException">The time is up.</exception>
-    public static async Task<T> LookUpAsync<T>(
-        Func<CancellationToken, Task<T>> lookUp,
-        CancellationToken cancellation
-    )
+    public static async Task<T> LookUpAsync<T>(Func<CancellationToken, Task<T>> lookUp, CancellationToken cancellation)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limit.CancelAfter(s_longestLookUp);

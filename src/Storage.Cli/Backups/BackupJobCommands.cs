@@ -2,6 +2,7 @@ using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Jobs;
+using Storage.Cli.Volumes;
 using Storage.Contracts;
 using Storage.Services;
 using Progress = Storage.Cli.Commands.Progress;

@@ -189,7 +189,7 @@ internal sealed class BackupRun(
                 await BackUpGuestAsync(name, id, progress);
             }
         }
-        catch (VolumeException) when (_listed.TryGetValue(name, out VolumePlace place))
+        catch (VolumeException) when (_listed.TryGetValue(name, out VolumePlace? place))
         {
             // Hours may have passed since the listing.
             if (!await loop.RunAsync(() => WholePlaces.IsGoneAsync(store, place, cancellation)))

@@ -4,7 +4,8 @@ using Storage.Block;
 namespace Storage.Services;
 
 /// <summary>Finds the backups that show a group's volumes at one instant. The bucket knows no groups: such backups have
-/// the same time, and were read from a group's snapshot of the same name. Runs on the thread pool.</summary>
+/// the same time, and were read from a group's or a guest's snapshot of the same name. Runs on the thread pool.
+/// </summary>
 internal static class GroupBackups
 {
     private const string SnapshotPrefix = "group-";
@@ -67,9 +68,9 @@ internal static class GroupBackups
             : "";
         throw new ServiceException(
             ErrorCode.NotFound,
-            $"no 'storage volume group backup'{(time is null ? "" : " up to that time")} has all volumes that group "
-                + $"{group} has now{lacking}: take a volume that has joined since out of the group, or restore single "
-                + "volumes ('storage volume backup ls')"
+            $"no backup of a group or of a frozen guest{(time is null ? "" : " up to that time")} has all volumes that "
+                + $"group {group} has now{lacking}: take a volume that has joined since out of the group, or restore "
+                + "single volumes ('storage volume backup ls')"
         );
 
         async Task<List<(BackupName Name, VolumeBackup? Content)>> ReadAsync(IEnumerable<BackupName> names) =>
@@ -80,6 +81,9 @@ internal static class GroupBackups
                     (name, why) => access.Caller.Warn($"backup {name} is passed over: {why}"),
                     cancellation
                 )
-            ).FindAll(one => one.Content?.Snapshot.StartsWith(SnapshotPrefix, StringComparison.Ordinal) is true);
+            ).FindAll(one =>
+                one.Content is { } content
+                && (content.Freeze is not null || content.Snapshot.StartsWith(SnapshotPrefix, StringComparison.Ordinal))
+            );
     }
 }

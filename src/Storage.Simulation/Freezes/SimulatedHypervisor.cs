@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Reactor;
 using Storage.Services;
 
@@ -6,6 +7,7 @@ namespace Storage.Simulation.Freezes;
 /// <summary>A machine with guests, on which an agent runs, is killed, and is started again.</summary>
 /// <param name="name">Its name.</param>
 /// <param name="guests">The guests of all hypervisors.</param>
+[SuppressMessage("Design", "CA1001", Justification = "KillAgent ends the life, which has no handle.")]
 internal sealed class SimulatedHypervisor(string name, IReadOnlyList<SimulatedGuest> guests)
 {
     private Life? _life;

@@ -2,6 +2,7 @@ using Storage.Contracts;
 using Storage.Simulation.Freezes;
 using Storage.Tests.Kit.Stores;
 using Xunit;
+using static Storage.Tests.Kit.Block.VolumeWorld;
 
 namespace Storage.Services.Tests;
 
@@ -49,6 +50,28 @@ public sealed class FrozenBackupTests : IDisposable
             );
             Assert.Single(await _world.ListAsync("pool/data"));
             Assert.Single(await _world.ListAsync("pool/log"));
+        });
+
+    [Fact]
+    public void AGroupThatIsMadeLaterRestoresAFrozenGuestsDisksTogether() =>
+        _backups.Run(async () =>
+        {
+            await _backups.AddTargetAsync();
+            SimulatedGuest guest = await _world.StartGuestAsync("pool/data", "pool/log");
+            await BackUpAsync(new() { Volumes = { "pool/data" }, RequireFreeze = true });
+            await _world.StopAsync(guest);
+            await Jobs.Store.Groups.CreateGroupAsync(Name("db"), [Name("data"), Name("log")]);
+
+            ClusterServices services = Jobs.Observer;
+            var request = new RestoreBackupRequest
+            {
+                Target = "store",
+                Backup = "pool/db",
+                InPlace = true,
+                Group = true,
+            };
+            Job job = await services.Jobs.RunAsync(services.RestoreJobFor(request), request, Caller.Self, default);
+            Assert.Equal(["pool/data", "pool/log"], job.Restored.Volumes.Select(volume => volume.Volume));
         });
 
     [Fact]
