@@ -62,7 +62,8 @@ public sealed partial class HookScript(string hookFolder = "/etc/libvirt/hooks")
                     done
                     ;;
             esac
-            printf '%s\n' "$xml" | {{hook}} "$2" --reason "$4" --libvirt "$PPID" && exit 0
+            # libvirt's AppArmor profile lets this script start only the system's programs, which then run without it.
+            printf '%s\n' "$xml" | setsid --wait {{hook}} "$2" --reason "$4" --libvirt "$PPID" && exit 0
             [ "$2" = release ] || exit 1
             catch_up
 
