@@ -52,6 +52,10 @@ public sealed class VhostListingTests
     {
         private readonly HashSet<VhostExport> _exports = [first];
 
+        public string Folder => "/sockets";
+
+        public IReadOnlyList<string> HostNames => ["host"];
+
         public IReadOnlyCollection<VhostExport> Exports => _exports;
 
         public VhostSocketState StateOf(VhostExport export) => new(export.FileName, 0, null) { PastProblem = Past };

@@ -127,8 +127,8 @@ internal static class VolumeChangeCommands
         var qemu = new Option<string?>("--qemu")
         {
             Description =
-                "Monitor (QMP) socket of the guest that uses the volume by NBD, to tell it the new size. Its disk has to have "
-                + "a reconnect delay.",
+                "Monitor (QMP) socket of the guest that uses the volume by NBD, to tell it the new size. Its disk "
+                + "has to have a reconnect delay.",
             HelpName = "SOCKET",
         };
         return new Verb(

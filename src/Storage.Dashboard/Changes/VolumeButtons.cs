@@ -39,8 +39,8 @@ internal static class VolumeButtons
         new("volume detach --force", Privilege.Volumes, "!{volume} --from={node}", run => DetachAsync(run, force: true))
         {
             Warning =
-                "Fences the node: its clients lose the disk at once, and writes that they have not flushed may be lost. "
-                + "The node cannot open the volume until it is attached again.",
+                "Fences the node: its clients lose the disk at once, and writes that they have not flushed may be "
+                + "lost. The node cannot open the volume until it is attached again.",
         },
         new("job cancel", Privilege.Volumes, "!{id}", CancelJobAsync),
         Proof(ProofSubject.Volume, "volume"),

@@ -87,7 +87,7 @@ public sealed class GuestAttachmentService(ServiceContext context)
     )
     {
         VolumeName name = await RequireAsync(volume.Name, Access.All, cancellation);
-        GuestAttacher attacher = context.Store.GuestAttacher;
+        var attacher = new GuestAttacher(context.Store);
         await (
             arrival switch
             {
@@ -108,7 +108,7 @@ public sealed class GuestAttachmentService(ServiceContext context)
         if (await FindAsync(new VhostExport(volume, 0, false), cancellation) is { } found)
         {
             VolumeName name = await RequireAsync(found.Name, Access.All, cancellation);
-            await context.Store.GuestAttacher.StopAsync(name, node, dropsCache, cancellation);
+            await new GuestAttacher(context.Store).StopAsync(name, node, dropsCache, cancellation);
         }
     }
 

@@ -306,7 +306,7 @@ public sealed class VolumeAttacher(VolumeStore store)
         return areGone && isLockFree && await steps.TryEvictAndStoreAsync(after, inTheWay);
     }
 
-    private async ValueTask<DetachOutcome> DetachAsync(AttachmentSteps steps, string? node)
+    private static async ValueTask<DetachOutcome> DetachAsync(AttachmentSteps steps, string? node)
     {
         while (true)
         {

@@ -193,7 +193,7 @@ internal sealed class MaintenanceLock
             string.Create(
                 System.Globalization.CultureInfo.InvariantCulture,
                 $"{(name.Snapshot is null ? "volume" : "snapshot")} {name} is open since "
-                    + $"{DateTimeOffset.FromUnixTimeMilliseconds(openers[0].SinceUnixMilliseconds):yyyy-MM-ddTHH:mm:ss}Z "
+                    + $"{DateTimeOffset.FromUnixTimeMilliseconds(openers[0].SinceUnixMilliseconds):s}Z "
                     + $"for {string.Join(", and for ", openers.Select(one => one.Describe()))}: "
                     + $"first {VolumeUse.HowToEnd(volume, name, openers)}"
             )

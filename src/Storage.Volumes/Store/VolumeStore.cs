@@ -80,9 +80,6 @@ public sealed class VolumeStore
     [Experimental(NoPromise.Id)]
     public VolumeAttacher Attacher => field ??= new(this);
 
-    /// <summary>Attachments that follow the starts, stops and migrations of guests.</summary>
-    public GuestAttacher GuestAttacher => field ??= new(this);
-
     /// <summary>Makes OSDs refuse clients that know only an older header.</summary>
     internal SnapshotBarriers Barriers => field ??= new(this);
 

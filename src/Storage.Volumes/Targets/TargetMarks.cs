@@ -58,8 +58,8 @@ public sealed class TargetMarks
             throw new VolumeException(
                 VolumeProblem.InUse,
                 $"{(snapshot == 0 ? "volume" : "snapshot")} {name} is exported by iSCSI or NVMe: disconnect its hosts, "
-                    + $"and remove its target first ('storage target rm {name}'). On a host that has mapped it, 'storage "
-                    + $"volume unmap {name}' does both"
+                    + $"and remove its target first ('storage target rm {name}'). On a host that has mapped it, "
+                    + $"'storage volume unmap {name}' does both"
             );
         }
     }

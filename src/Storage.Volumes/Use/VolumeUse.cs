@@ -104,7 +104,7 @@ public sealed record VolumeUse
             Name = "mapping",
             Ending = volume => $"unmount it on that machine, and say 'storage volume unmap {volume}' there",
             AfterGrowth = (_, _) =>
-                "Its mapped device grows by itself. Before Linux 6.16 a ublk device cannot: unmap it, and map it again.",
+                "Its mapped device grows by itself. Before Linux 6.16 a ublk device cannot: unmap and map it again.",
             Reconnects = true,
             WhenCut = null,
             WhenFenced = "mapped devices would fail until they are unmapped and mapped again",

@@ -43,7 +43,7 @@ public sealed class RestoredIdentityTests : IDisposable
             await other.Cluster.Store.CreateAsync(Name("shifts-the-ids"), 0);
             Assert.Empty((await other.RestoreAsync("pool/disk", "pool/disk")).Warnings);
             Assert.Equal(before, await DescribeAsync(other.Services));
-            var socket = new VhostExport(Guid.Parse(before.Item1), 0, false);
+            var socket = new VhostExport(Guid.Parse(before.Item1!), 0, false);
             Assert.Equal((Name("disk"), false), await socket.FindAsync(other.Cluster.Store, default));
         });
 

@@ -347,7 +347,7 @@ public sealed class LibvirtHookTests : IDisposable
                 int steps = 0;
                 while (
                     !await _world.EndsWithinAsync(steps++, store =>
-                        store.GuestAttacher.StartAsync(s_disk, "a", false, true, default).AsTask()
+                        new GuestAttacher(store).StartAsync(s_disk, "a", false, true, default).AsTask()
                     )
                 )
                 {
@@ -358,12 +358,12 @@ public sealed class LibvirtHookTests : IDisposable
                 for (
                     steps = 0;
                     !await _world.EndsWithinAsync(steps, store =>
-                        store.GuestAttacher.StopAsync(s_disk, "a", true, default).AsTask()
+                        new GuestAttacher(store).StopAsync(s_disk, "a", true, default).AsTask()
                     );
                     steps++
                 )
                 {
-                    await _world.Store.GuestAttacher.StartAsync(s_disk, "a", false, true, default);
+                    await new GuestAttacher(_world.Store).StartAsync(s_disk, "a", false, true, default);
                 }
 
                 Assert.Equal(ResultCode.Ok, await WriteAsync((await b.StartAsync(s_db))[0]));
