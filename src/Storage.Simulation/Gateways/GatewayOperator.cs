@@ -79,8 +79,10 @@ internal sealed class GatewayOperator(ClientNode node, DiskModel model)
             string attached =
                 model.Attached.Count == 0 ? any : model.Attached.ElementAt(Draws.Next(model.Attached.Count));
             await (
-                Draws.Next(10) switch
+                Draws.Next(12) switch
                 {
+                    10 => StartGuestAsync(attached),
+                    11 when model.Attached.Count > 0 => StopGuestAsync(attached),
                     < 4 when model.NeedsOperator => GiveUpCacheAsync(),
                     0 => GrowAsync(),
                     1 when model.Fenced.Count > 0 => UnfenceAsync(),
@@ -139,6 +141,72 @@ internal sealed class GatewayOperator(ClientNode node, DiskModel model)
         }
 
         model.EndChange(isDetached ? name : null);
+    }
+
+    // As a hypervisor does it, which may find its own attachment from before a power cut, or that of a migration.
+    private async Task StartGuestAsync(string name)
+    {
+        bool hadLeftover = model.Attached.Count > 0;
+        if (
+            await TryAsHypervisorAsync($"start at {name}", (attacher, dropsCache) =>
+                attacher.StartAsync(Volume, name, false, dropsCache, default)
+            )
+        )
+        {
+            model.Attached.Clear();
+            model.Attached.Add(name);
+            model.Fenced.Remove(name);
+            Coverage.Count(hadLeftover ? "core.started_again" : "core.attached");
+        }
+        else if ((await _store.GetAsync(Volume)).Attachments.Active.Count == 0)
+        {
+            model.Attached.Clear(); // another guest has come between its two steps
+        }
+
+        model.EndChange(null);
+    }
+
+    private async Task StopGuestAsync(string name)
+    {
+        bool isDetached = await TryAsHypervisorAsync($"stop at {name}", (attacher, dropsCache) =>
+            attacher.StopAsync(Volume, name, dropsCache, default)
+        );
+        if (isDetached)
+        {
+            model.Attached.Remove(name);
+            Coverage.Count("core.stopped");
+        }
+
+        model.EndChange(isDetached ? name : null);
+    }
+
+    // Begins a change, which the caller ends. Only a cache that is known to be dead may be given up.
+    private async Task<bool> TryAsHypervisorAsync(string what, Func<GuestAttacher, bool, ValueTask> step)
+    {
+        bool dropsCache = model.NeedsOperator;
+        model.BeginChange();
+        NextEra();
+        try
+        {
+            return await TryAsync(what, store => step(new GuestAttacher(store), dropsCache));
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.Interrupted)
+        {
+            model.NeedsOperator = true;
+            return false;
+        }
+        finally
+        {
+            NextEra();
+        }
+
+        void NextEra()
+        {
+            if (dropsCache)
+            {
+                model.NextCacheEra();
+            }
+        }
     }
 
     private async Task UnfenceAsync()

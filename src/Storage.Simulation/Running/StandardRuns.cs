@@ -142,6 +142,8 @@ public static class StandardRuns
                 "core.held_back",
                 "check.clock_named",
                 "core.migrating",
+                "core.started_again",
+                "core.stopped",
                 "core.opened_unlisted",
                 "core.read_ahead",
                 "core.resized",
