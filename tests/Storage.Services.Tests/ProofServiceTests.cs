@@ -175,7 +175,7 @@ public sealed class ProofServiceTests
         Assert.Equal(
             [
                 "storage volume snapshot ls pool/vm",
-                "storage volume trash ls --pool pool",
+                "storage volume ls pool; storage volume trash ls --pool pool",
                 $"storage pg mark-unfound-lost {pg} revert --yes-i-really-mean-it",
             ],
             LossText.AdviceOf(list).Select(line => line.Split(": ")[^1])
