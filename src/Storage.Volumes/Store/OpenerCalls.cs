@@ -262,6 +262,22 @@ public sealed class OpenerCalls(VolumeStore store)
         }
     }
 
+    // Whether all who read any snapshot of a volume have died; throws if one is alive.
+    internal async ValueTask<bool> HaveAllReadersDiedAsync(
+        GatewayWatch gateways,
+        VolumeInfo info,
+        CancellationToken cancellation
+    )
+    {
+        bool dead = true;
+        foreach (VolumeSnapshot snapshot in info.Snapshots.Visible)
+        {
+            dead &= await HaveAllDiedAsync(gateways, info, snapshot, cancellation);
+        }
+
+        return dead;
+    }
+
     // Whether all who read a snapshot have died; throws if one is alive.
     internal async ValueTask<bool> HaveAllDiedAsync(
         GatewayWatch gateways,

@@ -211,13 +211,7 @@ public sealed class VolumeRemoval(VolumeStore store)
         while (await store.Headers.RereadAsync(volume.Info, cancellation) is { IsRemoving: false } info)
         {
             await CheckAsync(info, withSnapshots, cancellation);
-            bool isUnused = true;
-            foreach (VolumeSnapshot snapshot in info.Snapshots.Visible)
-            {
-                isUnused &= await store.Openers.HaveAllDiedAsync(gateways, info, snapshot, cancellation);
-            }
-
-            if (!isUnused)
+            if (!await store.Openers.HaveAllReadersDiedAsync(gateways, info, cancellation))
             {
                 await Task.Delay(OpenerCalls.s_glance, store.Time, cancellation);
                 await DataObjects.KeepLockAsync(volume, cancellation);

@@ -92,13 +92,27 @@ public sealed class VolumeTrash(VolumeStore store)
             volume,
             async () =>
             {
-                Check(await store.Headers.RereadAsync(info, cancellation));
+                // A guest whose disk is a snapshot would lose it at its next reconnect.
+                var gateways = new GatewayWatch(store.Client, info.PoolId, store.Time, store.LockTimes);
+                while (!await store.Openers.HaveAllReadersDiedAsync(gateways, await RereadAsync(), cancellation))
+                {
+                    await Task.Delay(OpenerCalls.s_glance, store.Time, cancellation);
+                    await DataObjects.KeepLockAsync(volume, cancellation);
+                }
+
                 await MoveEntryAsync(volume, trashed.Key, trashed.Encode(), cancellation);
                 await store.Shares.SetPausedAsync(info, true, cancellation);
             },
             cancellation
         );
         return trashed;
+
+        async Task<VolumeInfo> RereadAsync()
+        {
+            VolumeInfo found = await store.Headers.RereadAsync(info, cancellation);
+            Check(found);
+            return found;
+        }
 
         void Check(VolumeInfo found)
         {

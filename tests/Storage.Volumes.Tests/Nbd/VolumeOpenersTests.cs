@@ -173,6 +173,7 @@ public sealed class VolumeOpenersTests
             Gateway gateway = NewGateway("nbd.0");
             VolumeSession backup = await gateway.Volumes.OpenAsync("pool/disk@monday", s_guest, default);
             await RefusedAsync(() => store.RemoveSnapshotAsync(s_snapshot).AsTask());
+            await RefusedAsync(() => store.Trash.TrashAsync(s_disk, TimeSpan.FromDays(1), true).AsTask());
             Assert.Equal(1, await ReadAsync(backup.Volume, 0));
             await store.ResizeAsync(s_disk, ObjectBytes, allowShrink: true); // nobody has the volume itself open
             backup.Dispose();
