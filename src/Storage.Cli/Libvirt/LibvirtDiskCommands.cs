@@ -107,10 +107,12 @@ internal static class LibvirtDiskCommands
                 LibvirtSetup setup = SetupOf(run, changes: false);
                 IReadOnlyList<GuestDiskState> disks = await run.CallAsync(
                     (services, _) =>
-                        new DiskListing(setup, new Virsh(), new(services.GuestAttachments)).ListAsync(
-                            run.Get(guest),
-                            cancellation
-                        ),
+                        new DiskListing(
+                            setup,
+                            new Virsh(),
+                            new(services.GuestAttachments),
+                            new(setup, run.Cluster)
+                        ).ListAsync(run.Get(guest), cancellation),
                     cancellation
                 );
                 var table = new LongTable("GUEST", "STATE", "DISK", "VOLUME", "BY", "MODE", "ATTACHED TO", "PROBLEM");

@@ -129,6 +129,12 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
             yield return $"volume {volume.FullName} is encrypted, so the gateway needs its passphrase";
         }
 
+        if (volume is { Exported: true, HasSnapshot: false })
+        {
+            yield return $"volume {volume.FullName} is exported by iSCSI or NVMe, and a host that has it mounted would "
+                + $"damage the guest's data: see 'storage target show {volume.FullName}'";
+        }
+
         if (volume.Attachments.Count > 0)
         {
             string nodes = string.Join(" and ", volume.Attachments.Select(one => one.Node));

@@ -1,4 +1,5 @@
 using Storage.Coding;
+using Storage.Contracts;
 using Storage.Nodes.Results;
 using Storage.Services;
 
@@ -8,8 +9,11 @@ namespace Storage.Nodes.Libvirt;
 /// <param name="setup">The hypervisor.</param>
 /// <param name="virsh">libvirt.</param>
 /// <param name="volumes">Finds the disks' volumes.</param>
-public sealed class DiskListing(LibvirtSetup setup, Virsh virsh, DiskVolumes volumes)
+/// <param name="gateway">Knows why a vhost-user disk's requests wait or fail.</param>
+public sealed class DiskListing(LibvirtSetup setup, Virsh virsh, DiskVolumes volumes, DiskGateway gateway)
 {
+    private Task<VhostSockets>? _sockets;
+
     /// <summary>Lists the disks of one guest, or of all if that is null.</summary>
     public async Task<IReadOnlyList<GuestDiskState>> ListAsync(string? guestName, CancellationToken cancellation)
     {
@@ -54,11 +58,13 @@ public sealed class DiskListing(LibvirtSetup setup, Virsh virsh, DiskVolumes vol
             row.Volume = volume.Name;
             row.AttachedTo.Add(volume.Nodes);
             row.Problem =
-                guest.IsRunning
+                volume.Obstacle is { } obstacle
+                    ? $"the volume is {obstacle}; see 'storage job ls' and 'storage health --detail'"
+                : guest.IsRunning
                 && volume.SnapshotId == 0
                 && !volume.Nodes.Any(node => Volumes.NodeNames.IsOf(node, [setup.Node]))
                     ? $"the volume is not attached to this host; see 'storage volume attachments {volume.Name}'"
-                    : "";
+                : await FindSocketProblemAsync(disk, cancellation);
         }
         catch (Exception e) when (e is OperatorException or IOException or TimeoutException)
         {
@@ -66,5 +72,17 @@ public sealed class DiskListing(LibvirtSetup setup, Virsh virsh, DiskVolumes vol
         }
 
         return row;
+    }
+
+    private async Task<string> FindSocketProblemAsync(LibvirtDisk disk, CancellationToken cancellation)
+    {
+        if (disk.Served is not { } export)
+        {
+            return "";
+        }
+
+        _sockets ??= gateway.Local().CallAsync((api, call) => api.ListVhostSocketsAsync(new(), call), cancellation);
+        return (await _sockets).Sockets.FirstOrDefault(one => Path.GetFileName(one.Path) == export.FileName)?.Problem
+            ?? "";
     }
 }

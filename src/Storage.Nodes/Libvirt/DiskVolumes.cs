@@ -50,7 +50,7 @@ public sealed class DiskVolumes(GuestAttachmentService cluster)
     }
 
     /// <summary>Finds what a guest gets at its next start. A vhost-user disk follows its volume to any name. If that
-    /// volume was removed, the disk takes the one that has its name now, as an NBD disk always does.</summary>
+    /// volume was removed, a disk of either kind takes the one that has its name now.</summary>
     /// <exception cref="OperatorException">There is none, or it is not clear which is meant.</exception>
     public async Task<GuestVolume> FindAsync(LibvirtGuest guest, LibvirtDisk disk, CancellationToken cancellation)
     {
@@ -67,28 +67,32 @@ public sealed class DiskVolumes(GuestAttachmentService cluster)
                 );
         }
 
-        if (found is null && disk.Note is { } note)
+        if (disk is { Export: not null, Note: { } note })
         {
-            if (disk.Export is not null)
-            {
-                found = await cluster.FindAsync(note.Volume, cancellation);
-            }
-            else if (
-                !disk.IsSnapshot
-                && await cluster.FindAsync(new VhostExport(note.Uuid, 0, false), cancellation) is { } renamed
-            )
-            {
-                throw new OperatorException(
-                    $"volume {disk.Source} was renamed to {renamed.Name}, and the NBD disk {disk.Target} asks for the "
-                        + $"old name. Run 'storage libvirt attach {name} {renamed.Name}'."
-                );
-            }
+            found ??= await cluster.FindAsync(note.Volume, cancellation);
+        }
+        else if (
+            disk is { IsSnapshot: false, Note.Uuid: var noted }
+            && found?.Uuid != noted
+            && await cluster.FindAsync(new VhostExport(noted, 0, false), cancellation) is { } renamed
+        )
+        {
+            string follow = $"'storage libvirt attach {name} {renamed.Name}'";
+            throw new OperatorException(
+                $"volume {disk.Source} was renamed to {renamed.Name}, and the NBD disk {disk.Target} asks for the old "
+                    + (
+                        found is null
+                            ? $"name. Run {follow}."
+                            : $"name, which another volume has now. To take that one, run 'storage libvirt attach "
+                                + $"{name} {found.Name}'. Otherwise run {detach}, and {follow}."
+                    )
+            );
         }
 
         return found
             ?? throw new OperatorException(
                 $"volume {disk.Note?.Volume ?? disk.Volume} of disk {disk.Target} does not exist. Restore it under "
-                    + $"that name, or run {detach}."
+                    + $"that name, from the trash or from a backup, or run {detach}."
             );
     }
 }

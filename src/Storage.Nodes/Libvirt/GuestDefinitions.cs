@@ -62,8 +62,21 @@ internal sealed record GuestDefinitions(Virsh Virsh, LibvirtGuest? Live, Libvirt
         return Virsh.RunAsync(["metadata", Id, LibvirtGuest.NoteNamespace, "--live", .. change], cancellation);
     }
 
-    public Task PlugAsync(XElement disk, CancellationToken cancellation) =>
-        Virsh.RunAsync(["attach-device", Id, "/dev/stdin", "--live"], disk.ToString(), cancellation);
+    public async Task PlugAsync(XElement disk, CancellationToken cancellation)
+    {
+        try
+        {
+            await Virsh.RunAsync(["attach-device", Id, "/dev/stdin", "--live"], disk.ToString(), cancellation);
+        }
+        catch (OperatorException e) when (e.Message.Contains("No more available PCI slots", StringComparison.Ordinal))
+        {
+            throw new OperatorException(
+                $"guest {Now.Name} has no free PCI slot, and gets none while it runs: shut it down, and repeat the "
+                    + "command. For later hot plugs, a q35 guest needs spare controllers of the model pcie-root-port.",
+                e
+            );
+        }
+    }
 
     /// <summary>Asks the running guest to give a disk up, and waits until it has.</summary>
     /// <exception cref="OperatorException">It has not, within a minute.</exception>

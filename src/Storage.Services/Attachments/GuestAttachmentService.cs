@@ -33,7 +33,11 @@ public sealed record GuestVolume(
     ulong SnapshotId,
     ulong Generation,
     IReadOnlyList<string> Nodes
-);
+)
+{
+    /// <summary>Why guests cannot use it at present, as in <c>being rolled back</c>; null if they can.</summary>
+    public string? Obstacle { get; init; }
+}
 
 /// <summary>What a hypervisor asks of the cluster when its guests start, stop and migrate. See
 /// <see cref="GuestAttacher"/> for what it must know first. It acts with the rights of its own process.</summary>
@@ -54,7 +58,10 @@ public sealed class GuestAttachmentService(ServiceContext context)
                 info.Snapshot?.Id ?? 0,
                 GuestMarks.GenerationOf(info),
                 [.. AttachmentService.ActiveOf(info).Select(attachment => attachment.Node)]
-            );
+            )
+            {
+                Obstacle = info.Snapshot is null ? VolumeMessages.StateInWords(VolumeMessages.Describe(info)) : null,
+            };
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
         {

@@ -319,6 +319,28 @@ public sealed class LibvirtHookTests : IDisposable
         );
 
     [Fact]
+    public void AnNbdDiskTakesANamesakeOnlyOfAVolumeThatIsGone() =>
+        Run(
+            async (a, _) =>
+            {
+                Guid first = (await _world.Store.GetAsync(s_disk)).Uuid;
+                LibvirtGuest guest = Guest(
+                    "db",
+                    NbdXml(Disk),
+                    $"<s:disk source='{Disk}' volume='{Disk}' uuid='{first}'/>"
+                );
+                await _world.Store.RenameAsync(s_disk, VolumeWorld.Name("renamed"));
+                await RefusedAsync("asks for the old name. Run", () => a.StartAsync(guest));
+                await _world.CreateAsync("disk", 2);
+                await RefusedAsync("which another volume has now", () => a.StartAsync(guest));
+
+                await _world.RemoveAsync("renamed");
+                await a.StartAsync(guest);
+                Assert.Equal("a", await NodesAsync());
+            }
+        );
+
+    [Fact]
     public void DisksOfOtherServersAndSharedOnesAreLeftAlone() =>
         Run(
             async (a, _) =>
