@@ -138,6 +138,40 @@ public sealed class VolumeUseTests
             Assert.Equal(warning, _heard.SingleOrDefault());
         });
 
+    [Theory]
+    [InlineData(ClientKinds.Nbd, 1)]
+    [InlineData(ClientKinds.Vhost, 0)]
+    public void OnlyNbdClientsMayNeedTheOldNameOfAMovedVolume(ClientKinds kind, int warnings) =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await _world.Store.Mover.MoveAsync(VolumeName.Parse(Disk), VolumeName.Parse("fast/disk"));
+            var gateway = new GatewayCore(_world.NewStore(), new GatewayOptions("g"));
+            using VolumeSession session = await gateway.OpenAsync(
+                Disk,
+                new Initiator("10.0.0.1:1", []) { Kind = kind },
+                default
+            );
+            await _world.NewServices().Volumes.RemoveAsync(new() { Volume = Disk }, Listener, default);
+            Assert.Equal(
+                warnings,
+                _heard.Count(text => text.Contains("ask for the old name", StringComparison.Ordinal))
+            );
+            gateway.Stop();
+        });
+
+    [Theory]
+    [InlineData(ClientKinds.Vhost, "clients of an encrypted volume would wait")]
+    [InlineData(ClientKinds.Mapping, "volume pool/disk is encrypted")]
+    public void AMoveSaysThatGatewaysNeedThePassphraseUnderTheNewName(ClientKinds kind, string said) =>
+        WhileUsedBy(kind, async _ =>
+        {
+            VolumeInfo encrypted = await _world.Store.GetAsync(VolumeName.Parse(Disk)) with { DataOffset = 4096 };
+            await Listener.BeforeKeyIsMissedAsync(encrypted, VolumeName.Parse("fast/disk"));
+            Assert.StartsWith(said, Assert.Single(_heard), StringComparison.Ordinal);
+            Assert.Contains("under the name fast/disk", _heard[0], StringComparison.Ordinal);
+        });
+
     [Fact]
     public void AnOutageNamesWhatBecomesOfEachClient() => WhileUsedBy(ClientKinds.Vhost, async _ =>
         {

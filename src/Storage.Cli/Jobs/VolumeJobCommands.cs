@@ -86,6 +86,7 @@ internal static class VolumeJobCommands
                         job.Volume,
                         $"volume {from} is {job.Volume.FullName} now; its old name leads there until "
                             + (CallerRights.IsIdentifier(from) ? "it is removed" : $"'storage volume rm {from}'")
+                            + ", so first start NBD guests again with the new name"
                     );
                 }
             }

@@ -36,7 +36,10 @@ internal static class VolumeSetCommand
                         (services, caller) => services.Volumes.SetSerialAsync(request, caller, cancellation),
                         cancellation
                     );
-                    said.Add($"serial {volume.Serial} (a guest on NBD needs a new 'storage volume attach-line')");
+                    said.Add(
+                        $"serial {volume.Serial} (for a guest on NBD, repeat 'storage libvirt attach' or 'storage "
+                            + "volume attach-line')"
+                    );
                 }
 
                 if (run.Has(tier))

@@ -34,6 +34,31 @@ internal sealed class FreezeCall(VolumeStore store, FreezeOptions options, Volum
 
     private string Agent => $"the agent of hypervisor {guest.Agent}";
 
+    /// <summary>Has the agent note its guest in the header of a volume that has moved, which it would otherwise do only
+    /// at its next comparison. It looks at the guest's disks, finds none in the old pool, and freezes nothing.
+    /// </summary>
+    public static async Task TellOfMoveAsync(
+        VolumeStore store,
+        FreezeOptions options,
+        VolumeInfo former,
+        GuestRecord guest,
+        CancellationToken cancellation
+    )
+    {
+        var call = new FreezeCall(store, options, former, guest) { _isStored = true };
+        try
+        {
+            if (await call.TryStepAsync(Step.Asked, options.Answer, cancellation) && call.Step == Step.Queued)
+            {
+                await call.TryStepAsync(Step.Queued, options.Answer, cancellation);
+            }
+        }
+        finally
+        {
+            await call.EndAsync();
+        }
+    }
+
     /// <summary>Fails without a try, because the agent has not answered an earlier call.</summary>
     public void PassOver()
     {

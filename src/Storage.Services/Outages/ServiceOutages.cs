@@ -73,6 +73,70 @@ internal static class ServiceOutages
             cancellation
         );
 
+    /// <summary>Before a volume is renamed, which the readers of its snapshots do not prevent.</summary>
+    public static Task BeforeRenameAsync(
+        this Caller caller,
+        VolumeStore store,
+        VolumeInfo volume,
+        CancellationToken cancellation
+    ) =>
+        caller.AnnounceAsync(
+            store.Time,
+            _ => Task.FromResult(Tell(volume, static opener => opener.Snapshot != 0, use => use.WhenNameGoes)),
+            cancellation
+        );
+
+    /// <summary>Before a name is removed that may be the old one of a moved volume. No header tells by which name a
+    /// client has come, so this cannot be a refusal.</summary>
+    public static Task BeforeOldNameGoesAsync(
+        this Caller caller,
+        VolumeStore store,
+        VolumeName name,
+        CancellationToken cancellation
+    ) =>
+        caller.AnnounceAsync(
+            store.Time,
+            async patience =>
+                await store.GetAsync(name, patience).OrNullAsync() is { MovedTo: not null } old
+                && await store.Lookup.FindAsync(old.Uuid, patience) is { Info: var moved }
+                    ? Tell(moved, static _ => true, use => use.WhenNameGoes)
+                    : null,
+            cancellation
+        );
+
+    /// <summary>Before a volume gets another name, under which gateways look for its passphrase.</summary>
+    public static Task BeforeKeyIsMissedAsync(this Caller caller, VolumeInfo volume, VolumeName next)
+    {
+        // Mapped volumes and programs bring their own passphrases.
+        const ClientKinds WithOwnKeys = ClientKinds.Mapping | ClientKinds.Library;
+        if (
+            volume.DataOffset > 0
+            && OpenVolumes.Name(volume, opener =>
+                VolumeUse.Of(volume, [opener]).Any(use => (use.Kind & WithOwnKeys) == 0)
+            )
+                is { } users
+            && caller.Announce is not null
+        )
+        {
+            return caller.BeforeAsync(
+                "clients of an encrypted volume would wait, unless the gateways have its passphrase under the name "
+                    + $"{next}: {users}"
+            );
+        }
+
+        caller.WarnOfKeyName(volume, next);
+        return Task.CompletedTask;
+    }
+
+    /// <summary>The same for a volume that nobody has open.</summary>
+    public static void WarnOfKeyName(this Caller caller, VolumeInfo volume, VolumeName next)
+    {
+        if (volume.DataOffset > 0)
+        {
+            caller.Warn($"volume {volume.Name} is encrypted, so gateways need its passphrase under the name {next}");
+        }
+    }
+
     /// <summary>Before hosts that a target knows get other secrets or keys.</summary>
     public static Task BeforeNewSecretsAsync(
         this Caller caller,

@@ -156,7 +156,7 @@ internal static class TargetMessages
             if (volume.Snapshot is null && volume.Attachments.AccessOf([host.Name]) == Access.None)
             {
                 yield return $"the attachments of {volume.Name} refuse host {host.Name}, unless one names its "
-                    + $"address: see 'storage volume attachments {volume.Name}'";
+                    + $"address or its machine: see 'storage volume attachments {volume.Name}'";
             }
 
             int longest = Math.Max(host.Secret?.Length ?? 0, host.TargetSecret?.Length ?? 0);

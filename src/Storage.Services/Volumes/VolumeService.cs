@@ -202,8 +202,10 @@ public sealed class VolumeService(ServiceContext context)
             LookUps.ExpectId(from, info, id);
             if (from != to || request.MustExist)
             {
+                await caller.BeforeRenameAsync(Store, info, cancellation);
                 await FormerNames.NoteAsync(Store, info.Place, from, cancellation);
                 await Store.Renamer.RenameFoundAsync(info, to, cancellation);
+                caller.WarnOfKeyName(info, to);
                 await LastBackups.WarnOfFormerNameAsync(Store, info, from, caller, cancellation);
                 await context.Dependents.SettleAsync(
                     PlannedChange.Of(ChangeKind.RenameVolume, info with { Name = to }),
@@ -267,6 +269,7 @@ public sealed class VolumeService(ServiceContext context)
 
         try
         {
+            await caller.BeforeOldNameGoesAsync(Store, name, cancellation);
             await OrphanedJobs.AbandonFillingAsync(context, name, cancellation);
             TrashedVolume? trashed = await context.Dependents.RemoveVolumeAsync(
                 name,

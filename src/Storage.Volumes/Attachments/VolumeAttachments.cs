@@ -105,7 +105,7 @@ public sealed class VolumeAttachments
         new(
             VolumeProblem.InUse,
             $"volume {volume} is attached to {ActiveNames()}: "
-                + (ending is null ? "detach it first" : $"first {ending}. Then detach it")
+                + (ending is null ? "detach it first" : $"first {ending}. Then detach it if it is still attached")
                 + $" ('storage volume detach {volume}')"
         );
 

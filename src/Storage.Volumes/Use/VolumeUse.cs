@@ -28,6 +28,9 @@ public sealed record VolumeUse
     /// </summary>
     public required string? WhenCut { get; init; }
 
+    /// <summary>The harm if the name by which it has opened the volume goes; null if it follows the volume.</summary>
+    public required string? WhenNameGoes { get; init; }
+
     /// <summary>The harm if it is detached by force, or its lock is broken.</summary>
     public required string WhenFenced { get; init; }
 
@@ -56,6 +59,7 @@ public sealed record VolumeUse
                 ),
             Reconnects = true,
             WhenCut = "connections would be cut, so NBD guests without a reconnect delay would pause or lose the disk",
+            WhenNameGoes = "NBD clients that ask for the old name would lose the disk at their next reconnect",
             WhenFenced = "NBD guests would get errors or pause",
             WithoutGateway = "an NBD guest waits for its reconnect delay and then pauses, unless its address moves",
             WhyUncached = null,
@@ -68,6 +72,7 @@ public sealed record VolumeUse
             AfterGrowth = (_, _) => "Its vhost guest sees the new size by itself.",
             Reconnects = false,
             WhenCut = null,
+            WhenNameGoes = null,
             WhenFenced = "vhost guests would get errors until they are started again",
             WithoutGateway = "a vhost guest waits until this very gateway is back, so migrate it first",
             WhyUncached = null,
@@ -80,6 +85,7 @@ public sealed record VolumeUse
             AfterGrowth = (_, _) => "Its iSCSI hosts see the new size after a rescan.",
             Reconnects = false,
             WhenCut = null,
+            WhenNameGoes = null,
             WhenFenced = "iSCSI hosts would get errors or lose their path",
             WithoutGateway = "an iSCSI host waits for as long as its own settings say",
             WhyUncached = "it is exported by iSCSI or NVMe",
@@ -94,6 +100,7 @@ public sealed record VolumeUse
             AfterGrowth = (_, _) => "Its NVMe hosts see the new size by themselves.",
             Reconnects = false,
             WhenCut = null,
+            WhenNameGoes = null,
             WhenFenced = "NVMe hosts would get errors or lose their path",
             WithoutGateway = "an NVMe host waits for as long as its own settings say",
             WhyUncached = "it is exported by iSCSI or NVMe",
@@ -107,6 +114,7 @@ public sealed record VolumeUse
                 "Its mapped device grows by itself. Before Linux 6.16 a ublk device cannot: unmap and map it again.",
             Reconnects = true,
             WhenCut = null,
+            WhenNameGoes = null,
             WhenFenced = "mapped devices would fail until they are unmapped and mapped again",
             WithoutGateway = "a mapped device needs no block gateway",
             WhyUncached = "it is mapped",
@@ -119,6 +127,7 @@ public sealed record VolumeUse
             AfterGrowth = (_, _) => "Its mounts see the new size by themselves.",
             Reconnects = false,
             WhenCut = null,
+            WhenNameGoes = null,
             WhenFenced = "mounts would wait until a gateway has opened the share again",
             WithoutGateway = "a mount that names this gateway waits, and others follow the share to the next one",
             WhyUncached = "it is a share",
@@ -131,6 +140,7 @@ public sealed record VolumeUse
             AfterGrowth = (_, _) => "Programs that use the library may use the new size from now on.",
             Reconnects = false,
             WhenCut = null,
+            WhenNameGoes = null,
             WhenFenced = "programs would get errors until they open the volume again",
             WithoutGateway = "a program that uses the library needs no block gateway",
             WhyUncached = null,

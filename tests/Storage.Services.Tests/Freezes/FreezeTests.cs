@@ -15,6 +15,27 @@ public sealed class FreezeTests
     private JobWorld Jobs => _world.Jobs;
 
     [Fact]
+    public void ADiskThatHasJustMovedIsFrozenWithItsGuestsOthers() =>
+        Jobs.Run(async () =>
+        {
+            SimulatedGuest guest = await _world.StartGuestAsync("pool/data", "pool/log");
+            await _world.TakeAsync("pool/data@first");
+            await _world.Jobs.Store.RemoveSnapshotAsync(VolumeWorld.Name("log@first"));
+            await _world.CloseAsync("pool/log");
+            ClusterServices services = _world.Jobs.Observer;
+            await services.Jobs.RunAsync(
+                services.Move,
+                new() { Volume = "pool/log", Target = "fast/log" },
+                Caller.Self,
+                default
+            );
+            Assert.Equal(1, guest.Freezes);
+
+            await _world.TakeAsync("pool/data@second");
+            Assert.True(Assert.Single(await _world.ListAsync("fast/log")).Frozen);
+        });
+
+    [Fact]
     public void AllDisksOfTheGuestAreTakenInOneFreezeAlsoInAnotherPool() =>
         Jobs.Run(async () =>
         {

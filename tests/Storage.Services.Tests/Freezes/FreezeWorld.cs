@@ -62,9 +62,11 @@ internal sealed class FreezeWorld
         guest.Host = null;
         foreach (string disk in guest.Disks)
         {
-            await _open[disk].LeaveAsync();
+            await CloseAsync(disk);
         }
     }
+
+    public async Task CloseAsync(string disk) => await _open[disk].LeaveAsync();
 
     /// <summary>Takes a snapshot with a freeze, and returns what it says.</summary>
     public async Task<FreezeResult> TakeAsync(

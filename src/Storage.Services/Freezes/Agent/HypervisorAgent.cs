@@ -141,7 +141,7 @@ public sealed class HypervisorAgent(ServiceContext context, IHypervisor hypervis
         var answer = new FreezeAnswer(mailbox, key, call, cancellation);
         if (call.Step != Step.Asked || !Guid.TryParse(call.Guest?.Uuid, out Guid guest))
         {
-            await answer.FailAsync("the hypervisor's agent was restarted");
+            await answer.FailAsync($"the hypervisor's agent was restarted, or two agents have the name {name}");
         }
         else if (await answer.TryMoveAsync(Step.Queued))
         {

@@ -47,6 +47,7 @@ public sealed class MoveJob(ServiceContext context) : JobKind<MoveVolumeRequest,
         {
             await context.Store.Mover.CheckAsync(source, VolumeName.Parse(request.Target), cancellation);
             await caller.BeforeReconnectAsync(context.Store, source.Name, cancellation);
+            await caller.BeforeKeyIsMissedAsync(source, VolumeName.Parse(request.Target));
             await LastBackups.WarnOfFormerNameAsync(context.Store, source, source.Name, caller, cancellation);
         }
         else if (
@@ -73,12 +74,18 @@ public sealed class MoveJob(ServiceContext context) : JobKind<MoveVolumeRequest,
         {
             VolumeInfo source = await run.FindAsync(state.Source, Access.All, cancellation);
             await context.Rights.RequireAsync(run.Caller, request.Target, Access.All, cancellation);
+            GuestRecord? guest = await GuestNotes.FindAsync(run.Store.Client, source, cancellation);
             VolumeInfo there = await run.Store.Mover.RelocateAsync(
                 source,
                 VolumeName.Parse(request.Target),
                 cancellation
             );
             await new TierWishService(context).FollowMoveAsync(source.Place, there, run.Caller, cancellation);
+            await (
+                guest is null
+                    ? Task.CompletedTask
+                    : FreezeCall.TellOfMoveAsync(run.Store, context.Freezes, source, guest, cancellation)
+            );
             state.Moved = VolumeReferences.Of(there);
             await run.SaveAsync(state, cancellation);
         }
