@@ -21,7 +21,7 @@ internal readonly record struct Sighting(ulong Process, ulong Newest, ulong Gene
 /// <see cref="InflightArea"/> cannot do that: a hypervisor has none before its guest runs, and clears it at each reset
 /// of the disk. The file need not survive a power cut, because no hypervisor does. Used on the volume's loop.
 /// <code>
-/// the socket's path with ".seen1", where 1 is the version: up to 16 sightings of 32 bytes, the newest first
+/// "seen1." and the socket's name, where 1 is the version: up to 16 sightings of 32 bytes, the newest first
 /// </code>
 /// </summary>
 /// <param name="options">The server's.</param>
@@ -38,7 +38,8 @@ internal sealed class SightingFile(VhostOptions options, VhostExport export, ulo
     private readonly string _path = PathOf(options.Folder, export);
     private bool _hasWarned;
 
-    public static string PathOf(string folder, VhostExport export) => Path.Combine(folder, export.FileName + ".seen1");
+    // The rules that let guests at their sockets cover all names that begin like those.
+    public static string PathOf(string folder, VhostExport export) => Path.Combine(folder, "seen1." + export.FileName);
 
     /// <summary>A number that no other process has while this one lives, also not in another boot or PID namespace.
     /// It is 0 for a process that the gateway cannot see.</summary>
