@@ -3,13 +3,13 @@
   <short>Storage</short>
   <description>A node of a Storage cluster: its daemons, its gateways, and VRRP for a shared address.</description>
   <!-- Monitor, OSDs, S3, NBD, the APIs, the dashboard and metrics -->
-  <port protocol="tcp" port="10800-10999"/>
+  <port protocol="tcp" port="10800-10999" />
   <!-- iSCSI -->
-  <port protocol="tcp" port="3260"/>
+  <port protocol="tcp" port="3260" />
   <!-- NVMe/TCP and its discovery -->
-  <port protocol="tcp" port="4420"/>
-  <port protocol="tcp" port="8009"/>
+  <port protocol="tcp" port="4420" />
+  <port protocol="tcp" port="8009" />
   <!-- NFS, one port for each share -->
-  <port protocol="tcp" port="20490-21489"/>
-  <protocol value="vrrp"/>
+  <port protocol="tcp" port="20490-21489" />
+  <protocol value="vrrp" />
 </service>
