@@ -182,8 +182,8 @@ internal static class MemberSteps
                 ShareGeneration = part.IsShare ? 1UL : 0,
                 Mirror = new MirrorMark(turn.Record.Id, true),
             },
-            turn.Cancellation,
-            part.Serial
+            part.Serial,
+            turn.Cancellation
         );
     }
 }

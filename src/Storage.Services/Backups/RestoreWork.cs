@@ -330,7 +330,6 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
             name,
             source,
             resumes,
-            cancellation,
             async volume =>
             {
                 if (notes is not null && state.Volume is null)
@@ -342,7 +341,8 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
                 state.Volume = VolumeReferences.Of(volume);
                 await run.SaveAsync(state, cancellation);
             },
-            filled
+            filled,
+            cancellation
         );
     }
 

@@ -62,8 +62,12 @@ public sealed class MirroredVolumes(VolumeStore store)
         }
     }
 
-    /// <summary>Makes an empty copy with its original's serial number, and its namespace if there is none.</summary>
-    public async ValueTask CreateCopyAsync(VolumeInfo wanted, CancellationToken cancellation, string? serial = null)
+    /// <summary>Makes an empty copy, and its namespace if there is none.</summary>
+    public ValueTask CreateCopyAsync(VolumeInfo wanted, CancellationToken cancellation) =>
+        CreateCopyAsync(wanted, null, cancellation);
+
+    /// <summary>The same for a copy that gets its original's serial number; null for none.</summary>
+    public async ValueTask CreateCopyAsync(VolumeInfo wanted, string? serial, CancellationToken cancellation)
     {
         PoolInfo pool = await store.Directory.FindPoolAsync(wanted.Name, cancellation);
         if (!VolumeName.MayHoldVolumes(pool))
@@ -122,8 +126,7 @@ public sealed class MirroredVolumes(VolumeStore store)
         await store.Headers.ReplaceHeaderAsync(copy, copy with { ShareGeneration = 1 }, null, cancellation);
     }
 
-    /// <summary>Removes what an interrupted <see cref="CreateCopyAsync"/> has left of a copy that is no longer
-    /// wanted.</summary>
+    /// <summary>Removes what an interrupted creation has left of a copy that is no longer wanted.</summary>
     public async ValueTask RemoveUnfinishedCopyAsync(VolumeName name, MirrorMark mark, CancellationToken cancellation)
     {
         if (store.Client.Map!.FindPool(name.Pool) is { } pool)

@@ -144,15 +144,24 @@ public sealed class VolumeImport(VolumeStore store)
             isShare: isShare
         );
 
+    /// <summary>Makes a volume of a source, as the other overload does, and opens it as soon as it is filled.</summary>
+    public ValueTask<VolumeInfo> MakeOfSourceAsync(
+        VolumeName name,
+        IImportSource source,
+        bool resumes,
+        CancellationToken cancellation,
+        Func<VolumeInfo, ValueTask>? begun = null
+    ) => MakeOfSourceAsync(name, source, resumes, begun, null, cancellation);
+
     /// <summary>Makes a volume of a source that can be read again, and notes from time to time how far it has come.
     /// The finished volume remembers its source (<see cref="ImportRecord.IsMadeOfAsync"/>).</summary>
     /// <param name="name">The volume, which does not exist, or whose import was interrupted.</param>
     /// <param name="source">The content.</param>
     /// <param name="resumes">Go on where an interrupted import of the same source has come to.</param>
-    /// <param name="cancellation">Gives up; the volume then cannot be opened until this was repeated.</param>
     /// <param name="begun">Told which volume is filled, before the first piece is read; may be null.</param>
     /// <param name="filled">Gets the locked volume when it has all data, before others can open it; may be null.
     /// </param>
+    /// <param name="cancellation">Gives up; the volume then cannot be opened until this was repeated.</param>
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">The name is taken.</exception>
     /// <exception cref="MalformedDataException">The volume differs from the source; the next try begins anew.
@@ -161,9 +170,9 @@ public sealed class VolumeImport(VolumeStore store)
         VolumeName name,
         IImportSource source,
         bool resumes,
-        CancellationToken cancellation,
-        Func<VolumeInfo, ValueTask>? begun = null,
-        Func<Volume, ValueTask>? filled = null
+        Func<VolumeInfo, ValueTask>? begun,
+        Func<Volume, ValueTask>? filled,
+        CancellationToken cancellation
     )
     {
         ImportRecord record = ImportRecord.OfImage with { Source = source.Identity };

@@ -79,6 +79,11 @@ public sealed class VolumeListing(VolumeStore store)
     }
 
     /// <summary>Calls a function for each item, several at a time.</summary>
+    /// <returns>The results, in the order of the items.</returns>
+    public static ValueTask<List<TResult>> EachAsync<T, TResult>(IEnumerable<T> items, Func<T, Task<TResult>> read) =>
+        EachAsync(items, read, UnderWay);
+
+    /// <summary>The same with a limit of the caller's choice.</summary>
     /// <param name="items">The items.</param>
     /// <param name="read">The function.</param>
     /// <param name="atOnce">The most calls under way; at least 1.</param>
@@ -86,7 +91,7 @@ public sealed class VolumeListing(VolumeStore store)
     public static async ValueTask<List<TResult>> EachAsync<T, TResult>(
         IEnumerable<T> items,
         Func<T, Task<TResult>> read,
-        int atOnce = UnderWay
+        int atOnce
     )
     {
         var results = new List<TResult>();
