@@ -21,8 +21,11 @@ internal sealed class TimeService(MonitorContext context, TimeKeeper keeper, Rep
             return;
         }
 
+        // The clock of a tenant is no matter for the cluster, even if it calls itself an OSD.
+        bool counts =
+            context.Map is { } map && session.Principal.RightsIn(map) is { IsOperator: true } or { RunsOsds: true };
         string host = connection.Label?.Host ?? connection.RemoteAddress.Host ?? "";
-        if (session.Peer.Kind == EntityKind.Osd)
+        if (counts && session.Peer.Kind == EntityKind.Osd)
         {
             keeper.OnOsdClock(session.Peer.Id, host, DateTimeOffset.UnixEpoch + question.Shown);
         }
@@ -32,13 +35,8 @@ internal sealed class TimeService(MonitorContext context, TimeKeeper keeper, Rep
         question.Answer(_writer, reading);
         connection.Send(MessageType.ClusterTimeReply, _writer.WrittenSpan);
 
-        // The clock of a tenant is no matter for the health of the cluster.
         bool isWrong = question.Error.Duration() > ClusterClock.Tolerance;
-        if (
-            (isWrong || session.HasWrongClock || reading.Leap != TimeSpan.Zero)
-            && context.Map is { } map
-            && session.Principal.RightsIn(map) is { IsOperator: true } or { RunsOsds: true }
-        )
+        if (counts && (isWrong || session.HasWrongClock || reading.Leap != TimeSpan.Zero))
         {
             session.HasWrongClock = isWrong;
             _writer.Clear();
