@@ -75,7 +75,7 @@ internal sealed class CountedConnection(Meter meter, bool isOfOsd) : IConnection
         }
         else
         {
-            Inner.Send(type, body, data);
+            Pass(type, body, data);
         }
     }
 
@@ -109,5 +109,11 @@ internal sealed class CountedConnection(Meter meter, bool isOfOsd) : IConnection
 
     [MethodImpl(MethodImplOptions.NoInlining)]
     private void LeaveOsdToSend(MessageType type, ReadOnlySpan<byte> body, ReadOnlySpan<BufferSegment> data) =>
+        Pass(type, body, data);
+
+    private void Pass(MessageType type, ReadOnlySpan<byte> body, ReadOnlySpan<BufferSegment> data)
+    {
         Inner.Send(type, body, data);
+        meter.Tls?.EndPassSoon();
+    }
 }

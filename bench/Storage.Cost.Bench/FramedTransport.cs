@@ -8,8 +8,8 @@ using Storage.Tests.Kit.Osd;
 
 namespace Storage.Cost.Bench;
 
-/// <summary>The product's connections, with their frames and checksums, on <see cref="Link"/>s in place of sockets.
-/// The stand-in for the monitors is reached in memory.</summary>
+/// <summary>The product's connections, with their frames and checksums, on <see cref="Link"/>s in place of sockets,
+/// and under TLS if the meter has it. The stand-in for the monitors is reached in memory.</summary>
 internal sealed class FramedTransport : ITransport, IStreamLayer
 {
     private readonly MeteredCluster _cluster;
@@ -19,12 +19,7 @@ internal sealed class FramedTransport : ITransport, IStreamLayer
 
     public FramedTransport(MeteredCluster cluster, PeerIdentity self)
     {
-        // Bodies up to half of the buffer are parsed where they lie.
-        var options = new TcpTransportOptions
-        {
-            Layer = this,
-            Socket = new() { ReceiveBufferSize = 16 << 20 },
-        };
+        var options = new TcpTransportOptions { Layer = this };
         (_cluster, _frames) = (cluster, new TcpTransport(cluster.UnusedLoop, self, MapAuthority.Fsid, options));
         _toMonitor = cluster.Network.CreateTransport($"{self}", self, MapAuthority.Fsid);
     }
@@ -45,7 +40,11 @@ internal sealed class FramedTransport : ITransport, IStreamLayer
 
     public IListener Listen(NodeAddress address, Func<IConnection, IConnectionHandler?> accept)
     {
-        _cluster.Listeners.Add(address, () => new TcpConnection(_frames, Accept, isWithinNode: false));
+        _cluster.Listeners.Add(address, () =>
+        {
+            var connection = new TcpConnection(_frames, Accept, isWithinNode: false);
+            return _cluster.Meter.Tls?.Layer.Accept(connection) ?? connection;
+        });
         return new Listener(address);
 
         CountedConnection Accept(IConnection connection)
@@ -57,8 +56,12 @@ internal sealed class FramedTransport : ITransport, IStreamLayer
         }
     }
 
-    IByteStream IStreamLayer.Connect(Func<IStreamHandler, IByteStream> connect, IStreamHandler handler) =>
-        Link.Connect(_cluster.Meter, handler, _callee!);
+    IByteStream IStreamLayer.Connect(Func<IStreamHandler, IByteStream> connect, IStreamHandler handler)
+    {
+        return _cluster.Meter.Tls?.Layer.Connect(OverLink, handler) ?? OverLink(handler);
+
+        Link OverLink(IStreamHandler owner) => Link.Connect(_cluster.Meter, owner, _callee!);
+    }
 
     IStreamHandler IStreamLayer.Accept(IStreamHandler handler) => handler;
 

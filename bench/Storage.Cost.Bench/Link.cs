@@ -1,15 +1,23 @@
 using System.Net;
+using System.Runtime.CompilerServices;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
 
 namespace Storage.Cost.Bench;
 
-/// <summary>One end of a connection on virtual time. All that is sent within 50 µs arrives in one piece.</summary>
+/// <summary>One end of a connection on virtual time. All that is sent during its delay arrives in one piece, which
+/// counts as one packet.</summary>
 internal sealed class Link(Meter meter, IStreamHandler handler) : IByteStream
 {
+    // Processors take no virtual time, so this stands for the daemons' work too. A write has four hops, and 32 writes
+    // at once thus come at the 16 000 a second that the core of an OSD serves.
+    private const int DelayMicroseconds = 500;
+
     private Link _peer = null!;
     private PageBuffer _outgoing = BufferPool.Shared.Rent(64 << 10);
     private int _length;
+    private BufferSegment _payload;
+    private int _payloadFilled;
     private bool _isScheduled;
     private bool _isPaused;
     private bool _isClosed;
@@ -18,7 +26,7 @@ internal sealed class Link(Meter meter, IStreamHandler handler) : IByteStream
 
     public long QueuedBytes => _length;
 
-    public bool IsCongested => false;
+    public bool IsCongested { get; private set; }
 
     public long BytesReceived => _peer.BytesSent;
 
@@ -51,10 +59,11 @@ internal sealed class Link(Meter meter, IStreamHandler handler) : IByteStream
     public void Commit(int length)
     {
         _length += length;
+        IsCongested |= _length >= StreamOptions.Default.HighWatermark;
         if (!_isScheduled)
         {
             _isScheduled = true;
-            meter.After(50, static link => ((Link)link!).Deliver(), this);
+            meter.After(DelayMicroseconds, static link => ((Link)link!).Deliver(), this);
         }
     }
 
@@ -64,9 +73,17 @@ internal sealed class Link(Meter meter, IStreamHandler handler) : IByteStream
         Commit(bytes.Length);
     }
 
-    public void Send(BufferSegment segment) => Send(segment.Span);
+    public void Send(BufferSegment segment)
+    {
+        CopyAsKernel(segment.Span, Reserve(segment.Length));
+        Commit(segment.Length);
+    }
 
-    public void ReceiveInto(BufferSegment payload) => throw new NotSupportedException("frames arrive whole here");
+    public void ReceiveInto(BufferSegment payload)
+    {
+        payload.Buffer!.Retain();
+        (_payload, _payloadFilled) = (payload, 0);
+    }
 
     public void PauseReceiving() => _isPaused = true;
 
@@ -74,6 +91,7 @@ internal sealed class Link(Meter meter, IStreamHandler handler) : IByteStream
     {
         _isPaused = false;
         _peer.Commit(0);
+        meter.Tls?.EndPassSoon();
     }
 
     public void CloseWhenFlushed() => Close();
@@ -88,14 +106,59 @@ internal sealed class Link(Meter meter, IStreamHandler handler) : IByteStream
         }
     }
 
+    // A socket sends from its caller's pages, and receives into them. bench/cost leaves these copies out by this name.
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private static void CopyAsKernel(ReadOnlySpan<byte> from, Span<byte> to) => from.CopyTo(to);
+
     private void Deliver()
     {
         _isScheduled = false;
-        if (_length > 0 && !_peer._isPaused && !_isClosed)
+        if (_length == 0 || _peer._isPaused || _isClosed)
         {
-            int taken = _peer.Handler.OnReceived(_peer, _outgoing.Slice(0, _length));
-            _outgoing.Span[taken.._length].CopyTo(_outgoing.Span);
-            (_length, BytesSent) = (_length - taken, BytesSent + taken);
+            return;
         }
+
+        meter.Packets++;
+        int taken = _peer.Receive(_outgoing.Slice(0, _length));
+        PageBuffer shown = _outgoing;
+        _outgoing = shown.References == 1 ? shown.Retain() : BufferPool.Shared.Rent(shown.Capacity);
+        shown.Span[taken.._length].CopyTo(_outgoing.Span);
+        shown.Release();
+        (_length, BytesSent) = (_length - taken, BytesSent + taken);
+        if (IsCongested && _length <= StreamOptions.Default.HighWatermark / 2)
+        {
+            IsCongested = false;
+            handler.OnWritable(this);
+        }
+
+        meter.Tls?.EndPassSoon();
+    }
+
+    private int Receive(BufferSegment bytes)
+    {
+        int taken = 0;
+        for (bool goesOn = true; goesOn && taken < bytes.Length && !_isPaused && !_isClosed; )
+        {
+            BufferSegment rest = bytes.Slice(taken, bytes.Length - taken);
+            int count = _payload.Buffer is null ? handler.OnReceived(this, rest) : FillPayload(rest.Span);
+            taken += count;
+            goesOn = count > 0 || _payload.Buffer is not null;
+        }
+
+        return taken;
+    }
+
+    private int FillPayload(ReadOnlySpan<byte> bytes)
+    {
+        int count = Math.Min(bytes.Length, _payload.Length - _payloadFilled);
+        CopyAsKernel(bytes[..count], _payload.Span[_payloadFilled..]);
+        if ((_payloadFilled += count) == _payload.Length)
+        {
+            (BufferSegment done, _payload) = (_payload, default);
+            handler.OnPayload(this, done);
+            done.Buffer!.Release();
+        }
+
+        return count;
     }
 }

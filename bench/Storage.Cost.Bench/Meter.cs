@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 using Storage.ObjectStore.Disk;
+using Storage.ObjectStore.Metadata;
 using Storage.Reactor.Virtual;
 
 namespace Storage.Cost.Bench;
@@ -8,17 +9,30 @@ namespace Storage.Cost.Bench;
 /// <summary>Counts what a cluster on virtual time does, and prints a line of sums for each phase.</summary>
 internal sealed partial class Meter(bool countsInstructions)
 {
+    private static readonly TimeSpan s_period = TimeSpan.FromSeconds(10);
+
     private long _ownBytes;
 
     public VirtualLoop Loop { get; } = new();
 
     public List<DiskObjectStore> Stores { get; } = [];
 
+    /// <summary>Null where connections are plain.</summary>
+    public MeteredTls? Tls { get; set; }
+
     public long Messages { get; set; }
+
+    public long Packets { get; set; }
 
     public long DiskReads { get; set; }
 
     public long DiskWrites { get; set; }
+
+    /// <summary>Given to the disks, without the databases' bytes.</summary>
+    public long DiskBytes { get; set; }
+
+    /// <summary>Those of them that went to a file.</summary>
+    public long FileBytes { get; set; }
 
     /// <summary>Lets virtual time pass for a disk or a link. The timer is not counted as the product's.</summary>
     public void After(int microseconds, Action<object?> callback, object state)
@@ -37,8 +51,8 @@ internal sealed partial class Meter(bool countsInstructions)
         Stores.ForEach(store => Run(store.CheckpointAsync));
     }
 
-    /// <summary>Runs a load once to warm up, and once more counted, with the later work that its writes cause.
-    /// </summary>
+    /// <summary>Runs a load once to warm up, and once more counted, with the later work that its writes cause,
+    /// and for comparison what an idle cluster does.</summary>
     /// <param name="name">The row's name.</param>
     /// <param name="count">Its requests.</param>
     /// <param name="writes">They change data.</param>
@@ -56,10 +70,20 @@ internal sealed partial class Meter(bool countsInstructions)
         Run(() => Task.WhenAll(Stores.Select(store => store.CheckpointAsync())));
         Loop.RunFor(TimeSpan.FromMilliseconds(1)); // what the checkpoints have freed goes back
         Func<Task> load = prepare();
+        TimeSpan began = Loop.Now;
         Count($"{name}/load", count, () => Run(load));
+        TimeSpan length = Loop.Now - began;
         if (writes)
         {
             Count($"{name}/later", count, Rest);
+        }
+
+        // The same stretch of the daemons' periodic work, so that a round which fell into the load falls into this too.
+        Loop.RunFor(s_period - TimeSpan.FromTicks((Loop.Now - began).Ticks % s_period.Ticks));
+        Count($"{name}/idle-load", count, () => Loop.RunFor(length));
+        if (writes)
+        {
+            Count($"{name}/idle-later", count, Rest);
         }
     }
 
@@ -78,9 +102,10 @@ internal sealed partial class Meter(bool countsInstructions)
 
     private void Count(string phase, int requests, Action work)
     {
-        GC.TryStartNoGCRegion(64 << 20); // its end throws if there was a collection after all
-        long written = BytesWritten();
-        (Messages, DiskReads, DiskWrites, _ownBytes) = (0, 0, 0, GC.GetAllocatedBytesForCurrentThread());
+        GC.TryStartNoGCRegion(200 << 20); // its end throws if there was a collection after all
+        (long written, long blocks) = (BytesWritten(), MetadataDatabase.BlocksReadByThisThread);
+        Messages = Packets = DiskReads = DiskWrites = DiskBytes = FileBytes = 0;
+        _ownBytes = GC.GetAllocatedBytesForCurrentThread();
         if (countsInstructions)
         {
             BeginCount();
@@ -88,13 +113,15 @@ internal sealed partial class Meter(bool countsInstructions)
 
         work();
         long allocated = GC.GetAllocatedBytesForCurrentThread() - _ownBytes;
-        written = BytesWritten() - written;
+        written = BytesWritten() - written - FileBytes;
         if (countsInstructions)
         {
             EndCount(phase);
         }
 
         GC.EndNoGCRegion();
-        Console.WriteLine(string.Join('\t', phase, requests, Messages, DiskReads, DiskWrites, written, allocated));
+        blocks = MetadataDatabase.BlocksReadByThisThread - blocks;
+        long[] sums = [Messages, Packets, DiskReads, DiskWrites, DiskBytes + written, blocks, written, allocated];
+        Console.WriteLine($"{phase}\t{requests}\t{string.Join('\t', sums)}");
     }
 }

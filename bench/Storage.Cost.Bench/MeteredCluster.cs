@@ -21,20 +21,23 @@ internal sealed class MeteredCluster
 
     /// <param name="meter">Counts.</param>
     /// <param name="folder">An empty folder for the stores.</param>
-    /// <param name="layout"><c>copies</c>; a code such as <c>4+2</c>; or <c>tiers</c>, for copies above 2+1.</param>
-    public MeteredCluster(Meter meter, string folder, string layout)
+    /// <param name="layout">What the cluster has.</param>
+    public MeteredCluster(Meter meter, string folder, Layout layout)
     {
-        StripeLayout? code = layout is "copies" or "tiers" ? null : StripeLayout.Parse(layout);
-        int osds = code?.Shards ?? 3;
-        (Meter, Network) = (meter, new MemoryNetwork(meter.Loop, _random));
-        _monitor = new MapAuthority(meter.Loop, Network, osds);
-        for (int osd = 0; osd < osds; osd++)
+        (Meter, Layout, Network) = (meter, layout, new MemoryNetwork(meter.Loop, _random));
+        _monitor = new MapAuthority(meter.Loop, Network, layout.Osds);
+        if (meter.Tls is { } tls)
+        {
+            _monitor.ChangeNow(increment => increment.Security = tls.Security.ChangesSince(ClusterSecurity.None));
+        }
+
+        for (int osd = 0; osd < layout.Osds; osd++)
         {
             StartOsd(osd, Path.Combine(folder, $"{osd}"));
         }
 
         meter.Rest();
-        _monitor.ChangeNow(increment => increment.Pools.AddRange(PoolsOf(code, layout == "tiers", increment.Epoch)));
+        _monitor.ChangeNow(increment => increment.Pools.AddRange(PoolsOf(increment.Epoch)));
         var options = new ClientOptions { MonitorAddresses = [_monitor.Address], ClientId = 7 };
         Client = new ObjectClient(
             meter.Loop,
@@ -47,6 +50,8 @@ internal sealed class MeteredCluster
 
     public Meter Meter { get; }
 
+    public Layout Layout { get; }
+
     public MemoryNetwork Network { get; }
 
     public ObjectClient Client { get; }
@@ -56,40 +61,30 @@ internal sealed class MeteredCluster
 
     public Dictionary<NodeAddress, Func<IStreamHandler>> Listeners { get; } = [];
 
-    private static PoolInfo[] PoolsOf(StripeLayout? code, bool hasTiers, Epoch epoch)
+    private PoolInfo[] PoolsOf(Epoch epoch)
     {
-        var pool = new PoolInfo
-        {
-            Id = 1,
-            Name = Pool,
-            Layout = code,
-            Size = code?.Shards ?? 3,
-            MinSize = (code?.DataShards ?? 1) + 1,
-            PgCount = 32,
-            Created = epoch,
-        };
+        PoolInfo pool = NewPool(1, Pool, Layout.Code);
         var tiering = new PoolTiering
         {
             Tiers = [new(1, "fast"), new(2, "slow")],
             Directory = 1,
             Changed = epoch,
         };
-        return hasTiers
-            ?
-            [
-                pool with
-                {
-                    Tiering = tiering,
-                },
-                pool with
-                {
-                    Id = 2,
-                    Name = "slow",
-                    TierOf = 1,
-                    Layout = StripeLayout.Parse("2+1"),
-                },
-            ]
+        return Layout.SlowTier is { } slow
+            ? [pool with { Tiering = tiering }, NewPool(2, "slow", slow) with { TierOf = 1 }]
             : [pool];
+
+        PoolInfo NewPool(long id, string name, StripeLayout? code) =>
+            new()
+            {
+                Id = id,
+                Name = name,
+                Layout = code,
+                Size = code?.Shards ?? 3,
+                MinSize = (code?.DataShards ?? 1) + 1,
+                PgCount = Layout.Groups,
+                Created = epoch,
+            };
     }
 
     private void StartOsd(int number, string folder)
@@ -101,15 +96,27 @@ internal sealed class MeteredCluster
             InlineCheckpoints = true,
             InlineCompression = true,
             DatabaseCompaction = false,
-            JournalBytes = 64 << 20,
+            JournalBytes = Layout.JournalBytes,
         };
-        DiskObjectStore.Format(folder, 512 << 20, id, settings);
-        var disk = new CountedDisk(Meter, Path.Combine(folder, DiskObjectStore.BlockFileName));
+        settings = Layout.IsLarge ? LargeStore.Scale(settings) : settings;
+        string block = Path.Combine(Directory.CreateDirectory(folder).FullName, DiskObjectStore.BlockFileName);
+        using (FileStream file = File.Create(block))
+        {
+            file.SetLength((2 * Layout.VolumeBytes) + (384 << 20)); // a store allocates only what its file lacks
+        }
+
+        DiskObjectStore.Format(folder, 0, id, settings);
+        var disk = new CountedDisk(Meter, block, Layout.WriteMicroseconds);
         DiskObjectStore store = Meter.Loop.Run(
             () => DiskObjectStore.OpenAsync(loop, disk, Path.Combine(folder, DiskObjectStore.DatabaseName), settings),
             TimeSpan.FromMinutes(1)
         );
         Meter.Stores.Add(store);
+        if (Layout.IsLarge)
+        {
+            LargeStore.ScaleLevels(store, Path.Combine(folder, DiskObjectStore.DatabaseName));
+        }
+
         OsdDaemon.Format(store, MapAuthority.Fsid, new OsdId(number), id);
         Meter.Loop.RunFor(TimeSpan.FromMilliseconds(5));
         var self = new PeerIdentity(EntityKind.Osd, (ulong)number, 100 + (ulong)number);
@@ -120,6 +127,7 @@ internal sealed class MeteredCluster
             MonitorAddresses = [_monitor.Address],
             ClientTransport = client => new FramedTransport(this, new(EntityKind.Client, client, self.Instance)),
         };
+        options = Layout.IsLarge ? LargeStore.Scale(options) : options;
         new OsdDaemon(loop, new FramedTransport(this, self), store, options, _random, NullLogger.Instance).Start();
 
         // With the target that its first map gives it, a store would size its caches by this process's memory.

@@ -1,19 +1,25 @@
 using Storage.Cost.Bench;
 
-if (args is not [var folder, var layout, "plain" or "callgrind"])
+if (
+    args is not [var folder, var name, "plain" or "callgrind"]
+    || Array.Find(Layout.All, one => one.Name == name) is not { } layout
+)
 {
-    Console.Error.WriteLine("usage: cost-bench FOLDER copies|4+2|tiers|s3 plain|callgrind; bench/cost runs it");
+    string names = string.Join('|', Layout.All.Select(one => one.Name));
+    Console.Error.WriteLine($"usage: cost-bench FOLDER {names} plain|callgrind; bench/cost runs it");
     return 2;
 }
 
-var cluster = new MeteredCluster(new Meter(args[2] == "callgrind"), folder, layout == "s3" ? "copies" : layout);
-if (layout == "s3")
+var meter = new Meter(args[2] == "callgrind");
+meter.Tls = layout.HasTls ? new MeteredTls(meter) : null;
+var cluster = new MeteredCluster(meter, folder, layout);
+if (layout.Loads is [])
 {
     new BucketLoads(cluster).Measure();
 }
 else
 {
-    new VolumeLoads(cluster, layout).Measure();
+    new VolumeLoads(cluster).Measure();
 }
 
 return 0;

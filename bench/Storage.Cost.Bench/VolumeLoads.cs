@@ -6,18 +6,14 @@ using Storage.Tests.Kit.Block;
 
 namespace Storage.Cost.Bench;
 
-/// <summary>Random requests of 4 KiB to a filled volume, through a gateway's core.</summary>
-internal sealed class VolumeLoads(MeteredCluster cluster, string layout)
+/// <summary>Random requests to a filled volume, through a gateway's core.</summary>
+internal sealed class VolumeLoads(MeteredCluster cluster)
 {
-    private const int VolumeBytes = 64 << 20;
-    private const int Block = 4096;
-    private const int Requests = 1000;
+    private const int FillBytes = 4 << 20;
 
-    // A store treats a lasting load differently from a burst, and needs a quarter of a second to tell them apart.
-    private static readonly TimeSpan s_leadIn = TimeSpan.FromMilliseconds(260);
-
+    private readonly Layout _layout = cluster.Layout;
     private readonly Random _random = new(2);
-    private readonly byte[] _data = new byte[1 << 20];
+    private readonly byte[] _data = new byte[2 << 20];
     private VolumeSession _session = null!;
     private int _left;
 
@@ -25,19 +21,18 @@ internal sealed class VolumeLoads(MeteredCluster cluster, string layout)
     {
         cluster.Meter.Run(FillAsync);
         cluster.Meter.Rest();
-        (bool, int)[] loads = layout == "copies" ? [(false, 32), (true, 32), (true, 1)] : [(false, 32), (true, 32)];
-        foreach ((bool writes, int depth) in loads)
+        foreach (Load load in _layout.Loads)
         {
             cluster.Meter.Measure(
-                $"{layout} {(writes ? "write" : "read")} {depth}",
-                Requests,
-                writes,
+                $"{_layout.Name} {load}",
+                load.Requests,
+                load.Writes,
                 () =>
                 {
-                    _left = Requests;
-                    return () => Task.WhenAll(Enumerable.Range(0, depth).Select(_ => WorkAsync(writes)));
+                    _left = load.Requests;
+                    return () => Task.WhenAll(Enumerable.Range(0, load.Depth).Select(_ => WorkAsync(load)));
                 },
-                writes ? s_leadIn : default
+                load.LeadIn
             );
         }
     }
@@ -59,26 +54,35 @@ internal sealed class VolumeLoads(MeteredCluster cluster, string layout)
             _random,
             new MemoryAuthority(cluster.Client)
         );
-        await store.CreateAsync(VolumeName.Parse("disk"), VolumeBytes);
+        await store.CreateAsync(VolumeName.Parse("disk"), _layout.VolumeBytes, _layout.ObjectOrder);
         _session = await new GatewayCore(store, new("gateway")).OpenAsync("disk", new("guest:1", []), default);
-        for (long offset = 0; offset < VolumeBytes; offset += _data.Length)
+        BufferSegment data = BufferPool.Shared.Rent(FillBytes).Slice(0, FillBytes);
+        for (int at = 0; at < FillBytes; at += CountedDisk.Filler.Length)
         {
-            BufferSegment data = CopyOfData(_data.Length);
-            Expect(await _session.WriteAsync(offset, data));
-            data.Buffer!.Release();
+            CountedDisk.Filler.CopyTo(data.Span[at..]);
         }
+
+        data.ComputeChecksum();
+        for (long offset = 0; offset < _layout.VolumeBytes; offset += FillBytes)
+        {
+            Expect(await _session.WriteAsync(offset, data));
+        }
+
+        data.Buffer!.Release();
     }
 
-    private async Task WorkAsync(bool writes)
+    private async Task WorkAsync(Load load)
     {
         var read = new VolumeRead();
+        (bool writes, int bytes) = (load.Writes, load.Bytes);
         while (_left-- > 0)
         {
-            (long offset, TimeSpan began) = (_random.Next(VolumeBytes / Block) * Block, cluster.Meter.Loop.Now);
-            BufferSegment data = writes ? CopyOfData(Block) : default;
-            Expect(await (writes ? _session.WriteAsync(offset, data) : _session.ReadAsync(offset, Block, read)));
+            long offset = (long)_random.Next((int)(_layout.VolumeBytes / bytes)) * bytes;
+            TimeSpan began = cluster.Meter.Loop.Now;
+            BufferSegment data = writes ? CopyOfData(bytes) : default;
+            Expect(await (writes ? _session.WriteAsync(offset, data) : _session.ReadAsync(offset, bytes, read)));
             VolumeOperation operation = writes ? VolumeOperation.Write : VolumeOperation.Read;
-            _session.Count(operation, Block, ResultCode.Ok, cluster.Meter.Loop.Now - began);
+            _session.Count(operation, bytes, ResultCode.Ok, cluster.Meter.Loop.Now - began);
             data.Buffer?.Release();
             read.Clear();
         }

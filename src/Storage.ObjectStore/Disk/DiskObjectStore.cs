@@ -461,6 +461,9 @@ public sealed class DiskObjectStore
         set => _parts.Room.Source = value;
     }
 
+    /// <summary>The metadata database, for benchmarks.</summary>
+    internal MetadataDatabase Database => _parts.Database;
+
     /// <summary>The space map, for tests.</summary>
     internal SpaceParts Space => _parts.SpaceParts;
 

@@ -46,6 +46,9 @@ internal sealed unsafe class MetadataDatabase : IDisposable
         Tables = new TableLookup(_db, Path.GetFullPath(path));
     }
 
+    /// <summary>RocksDB's own handle, for benchmarks; 0 once it is closed.</summary>
+    public nint Handle => _db;
+
     /// <summary>Answers for <see cref="Read"/> while it has a budget.</summary>
     public TableLookup Tables { get; }
 
