@@ -11,15 +11,17 @@
 #include <blkio.h>
 
 static const char usage[] =
-    "usage: ring-load SOCKET read|write|randread|randwrite BLOCK DEPTH SECONDS [OFFSET LENGTH]\n"
+    "usage: ring-load SOCKET read|write|randread|randwrite|randrw BLOCK DEPTH SECONDS [OFFSET LENGTH]\n"
     "BLOCK, OFFSET and LENGTH are bytes; the default range is the whole disk. Writes destroy its data.\n"
-    "Each pass over the range takes every block once. With 0 seconds, the load is one pass.\n";
+    "Each pass over the range takes every block once. With 0 seconds, the load is one pass.\n"
+    "With randrw, 70 % of the requests read.\n";
 
-enum { LARGEST_DEPTH = 256, LARGEST_BLOCK = 16 << 20, PATIENCE_SECONDS = 60 };
+enum { LARGEST_DEPTH = 256, LARGEST_BLOCK = 16 << 20, PATIENCE_SECONDS = 60, MIXED_WRITE_PERCENT = 30 };
 
 struct load {
     const char *socket;
-    bool writes, is_random;
+    bool is_random;
+    int write_percent;
     uint64_t block, depth, seconds, offset, length;
 };
 
@@ -73,9 +75,12 @@ static struct load parse(int count, char **words)
     }
     struct load load = {.socket = words[1], .is_random = strncmp(words[2], "rand", 4) == 0};
     const char *verb = words[2] + (load.is_random ? 4 : 0);
-    load.writes = strcmp(verb, "write") == 0;
-    if (!load.writes && strcmp(verb, "read") != 0)
-        errx(2, "'%s' is none of read, write, randread and randwrite", words[2]);
+    if (strcmp(verb, "write") == 0)
+        load.write_percent = 100;
+    else if (strcmp(words[2], "randrw") == 0)
+        load.write_percent = MIXED_WRITE_PERCENT;
+    else if (strcmp(verb, "read") != 0)
+        errx(2, "'%s' is none of read, write, randread, randwrite and randrw", words[2]);
     load.block = number("BLOCK", words[3], 512, LARGEST_BLOCK);
     load.depth = number("DEPTH", words[4], 1, LARGEST_DEPTH);
     load.seconds = number("SECONDS", words[5], 0, 3600);
@@ -95,7 +100,7 @@ static struct blkio *open_disk(struct load *load)
     uint64_t capacity;
     check(blkio_create("virtio-blk-vhost-user", &disk), "driver");
     check(blkio_set_str(disk, "path", load->socket), "path");
-    check(blkio_set_bool(disk, "read-only", !load->writes), "read-only");
+    check(blkio_set_bool(disk, "read-only", load->write_percent == 0), "read-only");
     check(blkio_connect(disk), load->socket);
     check(blkio_get_uint64(disk, "capacity", &capacity), "capacity");
     if (!load->length)
@@ -150,7 +155,7 @@ static void submit(struct blkioq *queue, const struct load *load, struct request
     uint64_t block = load->is_random ? shuffle(index % blocks, blocks, key + index / blocks) : index % blocks;
     uint64_t offset = load->offset + block * load->block;
     request->began = now();
-    if (load->writes) {
+    if (lrand48() % 100 < load->write_percent) {
         ++*(uint64_t *)request->segments[0].iov_base; // no two writes are alike
         blkioq_writev(queue, offset, request->segments, request->segment_count, request, 0);
     } else {

@@ -15,7 +15,7 @@ from . import kit
 class Pattern:
     """Requests to a range of a volume. Each pass over the range takes every block once."""
 
-    kind: str  # read, write, randread or randwrite
+    kind: str  # read, write, randread, randwrite, or randrw with 70 % reads
     block: int  # bytes
     depth: int
     seconds: int  # 0 for one pass
@@ -59,16 +59,17 @@ class Fio(Client):
     def command(self, pattern: Pattern) -> list[str]:
         return [
             *("fio", "--name=load", "--output-format=json", "--randrepeat=0", "--percentile_list=99", *self.options),
-            *(f"--rw={pattern.kind}", f"--bs={pattern.block}", f"--iodepth={pattern.depth}"),
+            *(f"--rw={pattern.kind}", f"--bs={pattern.block}", f"--iodepth={pattern.depth}", "--rwmixread=70"),
             *(f"--offset={pattern.within.start}", f"--size={len(pattern.within)}"),
             *(["--time_based", f"--runtime={pattern.seconds}"] if pattern.seconds else ["--refill_buffers"]),
         ]
 
     def parse(self, output: str) -> Result:
         job = json.JSONDecoder().raw_decode(output, output.index('{\n  "fio version"'))[0]["jobs"][0]
-        side = job["read"] if job["read"]["total_ios"] else job["write"]
-        p99_ns = side["clat_ns"]["percentile"]["99.000000"]
-        return Result(side["total_ios"], side["iops"], side["bw_bytes"] / 1e6, p99_ns / 1e6)
+        sides = [side for side in (job["read"], job["write"]) if side["total_ios"]]
+        operations, rate, bytes_s = (sum(side[key] for side in sides) for key in ("total_ios", "iops", "bw_bytes"))
+        p99_ns = max(side["clat_ns"]["percentile"]["99.000000"] for side in sides)
+        return Result(operations, rate, bytes_s / 1e6, p99_ns / 1e6)
 
 
 class RingLoad(Client):

@@ -128,6 +128,11 @@ def small_writes(depth: int, system: System, seconds: int) -> Figures:
     return rate_and_cpu(row, result, spent) | {f"{row}, KB to disks": spent.written / 1e3 / result.operations}
 
 
+def mixed(system: System, seconds: int) -> Figures:
+    result, spent = run_counted(system, Pattern("randrw", 4 * KIB, 32, seconds, WHOLE))
+    return rate_and_cpu("4 KiB with 70 % reads at depth 32", result, spent + wait_for_write_back(system))
+
+
 def large(system: System, seconds: int) -> Figures:
     """The writes follow random overwrites without a pause."""
     system.volume.run(Pattern("randwrite", 4 * KIB, 32, seconds, WHOLE))
@@ -237,6 +242,7 @@ QUESTIONS: dict[str, tuple[str, list[Load]]] = {
         at_both_depths(cold_reads, limits_cache=True) + at_both_depths(hot_reads),
     ),
     "writes": ("How fast are small writes?", at_both_depths(small_writes)),
+    "mixed": ("How fast are small reads and writes together, as guests send them?", [Load(mixed, has_volume)]),
     "large": ("How fast are large requests on a used store?", [Load(large, has_volume, needs_warm_up=False)]),
     "fairness": ("Do small writes wait behind large ones?", [Load(fairness, has_volume, needs_warm_up=False)]),
     "objects": (
