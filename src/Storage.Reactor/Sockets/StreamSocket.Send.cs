@@ -67,7 +67,9 @@ public sealed unsafe partial class StreamSocket
     {
         while (!bytes.IsEmpty)
         {
-            int count = Math.Min(bytes.Length, _options.StagingBufferSize);
+            // A buffer is filled to its end, or TLS's full records would use only half of each.
+            int room = (_staging?.Capacity - _stagingUsed) is > 0 and int left ? left : int.MaxValue;
+            int count = Math.Min(Math.Min(bytes.Length, room), _options.StagingBufferSize);
             bytes[..count].CopyTo(Reserve(count));
             Commit(count);
             bytes = bytes[count..];

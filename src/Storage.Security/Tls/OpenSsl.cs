@@ -128,7 +128,7 @@ internal static unsafe partial class OpenSsl
     [LibraryImport(Ssl)]
     public static partial int SSL_write(nint ssl, ReadOnlySpan<byte> bytes, int length);
 
-    [LibraryImport(Ssl)]
+    [LibraryImport(Ssl), SuppressGCTransition]
     public static partial int SSL_pending(nint ssl);
 
     [LibraryImport(Ssl)]
@@ -189,7 +189,13 @@ internal static unsafe partial class OpenSsl
     public static partial int BIO_meth_set_write(nint method, delegate* unmanaged<nint, byte*, int, int> write);
 
     [LibraryImport(Crypto)]
-    public static partial int BIO_meth_set_ctrl(nint method, delegate* unmanaged<nint, int, nint, nint, nint> control);
+    public static partial int BIO_meth_set_ctrl(nint method, nint control);
+
+    [LibraryImport(Crypto)]
+    public static partial nint BIO_meth_get_ctrl(nint method);
+
+    [LibraryImport(Crypto)]
+    public static partial nint BIO_s_null();
 
     [LibraryImport(Crypto)]
     public static partial nint BIO_new(nint method);
@@ -197,14 +203,11 @@ internal static unsafe partial class OpenSsl
     [LibraryImport(Crypto)]
     public static partial void BIO_set_data(nint bio, nint data);
 
-    [LibraryImport(Crypto)]
+    [LibraryImport(Crypto), SuppressGCTransition]
     public static partial nint BIO_get_data(nint bio);
 
     [LibraryImport(Crypto)]
     public static partial void BIO_set_flags(nint bio, int flags);
-
-    [LibraryImport(Crypto)]
-    public static partial void BIO_clear_flags(nint bio, int flags);
 
     [LibraryImport(Crypto)]
     public static partial nint d2i_X509(nint into, byte** bytes, nint length);

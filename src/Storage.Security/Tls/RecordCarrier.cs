@@ -37,11 +37,17 @@ internal sealed class RecordCarrier
 /// <summary>Turns bytes into records on a <see cref="RecordCarrier"/>, and back.</summary>
 internal interface IRecords : IDisposable
 {
+    /// <summary>Bytes of data in a full record.</summary>
+    const int Longest = 16 << 10;
+
     /// <summary>Sends a copy.</summary>
     void Write(ReadOnlySpan<byte> bytes);
 
     /// <summary>Sends bytes that do not change, without a copy if that can be.</summary>
     void Write(BufferSegment bytes);
+
+    /// <summary>False if <see cref="Read"/> has nothing to give before more has come.</summary>
+    bool MayHaveMore { get; }
 
     /// <summary>Takes bytes that are proved to be the peer's.</summary>
     /// <returns>How many; 0 if more has to come, or with <see cref="RecordCarrier.Failure"/>.</returns>

@@ -14,7 +14,7 @@ internal sealed class SignedRecords : IRecords
     private const int KeyLength = 16;
     private const int TagLength = 16;
     private const int HeadLength = sizeof(int) + TagLength;
-    private const int Longest = 16 << 10;
+    private const int Longest = IRecords.Longest;
 
     private readonly RecordCarrier _carrier;
     private readonly AesGcm _sending;
@@ -33,6 +33,8 @@ internal sealed class SignedRecords : IRecords
         _receiving = new AesGcm(keys.Slice(dials ? KeyLength : 0, KeyLength), TagLength);
         CryptographicOperations.ZeroMemory(keys);
     }
+
+    public bool MayHaveMore => !_carrier.Rest.IsEmpty;
 
     public void Write(ReadOnlySpan<byte> bytes)
     {

@@ -12,7 +12,6 @@ internal sealed unsafe class TlsSession : IRecords
 {
     // RFC 8446, 5.5: one key of AES-GCM is good for 2^24.5 records. OpenSSL does not count them.
     private const int RecordsPerKey = 1 << 23;
-    private const int LongestRecord = 16 << 10;
 
     private static readonly nint s_method = CreateMethod();
 
@@ -83,6 +82,8 @@ internal sealed unsafe class TlsSession : IRecords
         }
     }
 
+    public bool MayHaveMore => !_carrier.Rest.IsEmpty || SSL_pending(_ssl) > 0;
+
     private bool UsesSha384 => _layer.SharedKey?.Hash == HashAlgorithmName.SHA384;
 
     // An ALPN list of one name.
@@ -128,7 +129,7 @@ internal sealed unsafe class TlsSession : IRecords
     {
         if (_layer.BytesWithoutKeyUpdate is not { } limit)
         {
-            _records += 1 + (bytes.Length / LongestRecord);
+            _records += 1 + (bytes.Length / IRecords.Longest);
             if (_records > RecordsPerKey && SSL_key_update(_ssl, 0) == 1)
             {
                 _records = 0;
@@ -148,11 +149,6 @@ internal sealed unsafe class TlsSession : IRecords
 
     public int Read(Span<byte> room)
     {
-        if (_carrier.Rest.IsEmpty && SSL_pending(_ssl) == 0)
-        {
-            return 0;
-        }
-
         if (ERR_peek_last_error() != 0)
         {
             ERR_clear_error(); // of other work on this thread; it would be taken for this connection's
@@ -288,7 +284,10 @@ internal sealed unsafe class TlsSession : IRecords
         nint method = Must(BIO_meth_new(SourceAndSink, "carrier\0"u8));
         Must(BIO_meth_set_read(method, &ReadCarrier));
         Must(BIO_meth_set_write(method, &WriteCarrier));
-        Must(BIO_meth_set_ctrl(method, &Control));
+
+        // OpenSSL asks a dozen times for each record whether the kernel does the TLS. Its own null BIO says no without
+        // a call into managed code, and lets a flush succeed.
+        Must(BIO_meth_set_ctrl(method, Must(BIO_meth_get_ctrl(BIO_s_null()))));
         return method;
     }
 
@@ -303,7 +302,6 @@ internal sealed unsafe class TlsSession : IRecords
             return -1;
         }
 
-        BIO_clear_flags(bio, RetryRead);
         return count;
     }
 
@@ -312,12 +310,5 @@ internal sealed unsafe class TlsSession : IRecords
     {
         Of(bio)._carrier.Stream.Send(new ReadOnlySpan<byte>(bytes, length));
         return length;
-    }
-
-    [UnmanagedCallersOnly]
-    private static nint Control(nint bio, int command, nint number, nint pointer)
-    {
-        const int Flush = 11;
-        return command == Flush ? 1 : 0;
     }
 }

@@ -49,6 +49,13 @@ public sealed partial class TlsStream
         {
             goesOn = _payload.Buffer is null ? Show() || OpenNext() : FillPayload();
         }
+
+        // The next connection that receives gets this memory, which is in the cache.
+        if (_start == _end && _opened is not null)
+        {
+            _opened.Release();
+            (_opened, _start, _end) = (null, 0, 0);
+        }
     }
 
     // False if the handler needs more than there is.
@@ -66,6 +73,11 @@ public sealed partial class TlsStream
 
     private bool OpenNext()
     {
+        if (!_records!.MayHaveMore)
+        {
+            return false;
+        }
+
         PageBuffer? before = _opened;
         if (before is not { References: 1 })
         {
@@ -80,7 +92,7 @@ public sealed partial class TlsStream
         }
 
         Invariant.Holds(_end < _opened!.Capacity);
-        int count = _records!.Read(_opened.Span[_end..]);
+        int count = _records.Read(_opened.Span[_end..]);
         _end += count;
         return count > 0;
     }
@@ -94,9 +106,9 @@ public sealed partial class TlsStream
             _opened!.Span.Slice(_start, count).CopyTo(room);
             _start += count;
         }
-        else
+        else if (_records!.MayHaveMore)
         {
-            count = _records!.Read(room);
+            count = _records.Read(room);
         }
 
         _payloadFilled += count;

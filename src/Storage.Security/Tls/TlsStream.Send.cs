@@ -4,15 +4,13 @@ using Storage.Reactor.Sockets;
 
 namespace Storage.Security.Tls;
 
-// Sending. Small pieces gather until the end of the loop's pass and share records; large ones are sealed where they
-// lie.
+// Sending. A record costs OpenSSL as much as 8 KiB of data do, so only the last one of a loop's pass is not full.
+// Pieces gather until they fill one, and the whole records of a large piece are sealed where they lie.
 public sealed partial class TlsStream
 {
-    private const int LongestGathered = 8 << 10;
-
     private ArrayBufferWriter<byte>? _early; // sent before the handshake's end
-    private PageBuffer? _gathered;
-    private int _gatheredLength;
+    private PageBuffer? _gathered; // only within a pass, so that all connections reuse memory that is in the cache
+    private int _gatheredLength; // less than a record
     private bool _isSealDue;
 
     /// <inheritdoc/>
@@ -29,12 +27,7 @@ public sealed partial class TlsStream
             return new byte[length];
         }
 
-        _gathered ??= _layer.Options.Pool.Rent(_layer.Options.StagingBufferSize);
-        if (_gathered.Capacity - _gatheredLength < length)
-        {
-            Seal();
-        }
-
+        _gathered ??= _layer.Options.Pool.Rent(IRecords.Longest + _layer.Options.StagingBufferSize);
         return _gathered.Span.Slice(_gatheredLength, length);
     }
 
@@ -47,6 +40,14 @@ public sealed partial class TlsStream
         }
 
         _gatheredLength += length;
+        if (InFullRecords(_gatheredLength) is > 0 and var full)
+        {
+            Span<byte> gathered = _gathered!.Span[.._gatheredLength];
+            _gatheredLength -= full;
+            Write(gathered[..full]);
+            gathered[full..].CopyTo(gathered);
+        }
+
         NoteQueued();
         if (!_isSealDue)
         {
@@ -58,32 +59,34 @@ public sealed partial class TlsStream
     /// <inheritdoc/>
     public void Send(ReadOnlySpan<byte> bytes)
     {
-        if (bytes.Length <= LongestGathered)
+        bytes = bytes[FillRecord(bytes)..];
+        int full = InFullRecords(bytes.Length);
+        if (full > 0)
         {
-            bytes.CopyTo(Reserve(bytes.Length));
-            Commit(bytes.Length);
-            return;
+            Write(bytes[..full]);
         }
 
-        Seal();
-        Write(bytes);
+        Gather(bytes[full..]);
     }
 
     /// <inheritdoc/>
     public void Send(BufferSegment segment)
     {
-        if (segment.Length <= LongestGathered || _records is null)
+        if (segment.Length < IRecords.Longest || _records is null)
         {
             Send(segment.IsEmpty ? [] : segment.Span);
             return;
         }
 
-        Seal();
-        if (!_isEnding)
+        int start = FillRecord(segment.Span);
+        int full = InFullRecords(segment.Length - start);
+        if (full > 0 && !_isEnding)
         {
-            _records.Write(segment);
+            _records.Write(segment.Slice(start, full));
             NoteQueued();
         }
+
+        Gather(segment.Span[(start + full)..]);
     }
 
     void IStreamHandler.OnWritable(IByteStream stream) => EndCongestion();
@@ -94,6 +97,25 @@ public sealed partial class TlsStream
         if (_records is not null && QueuedBytes == 0)
         {
             _handler.OnDrained(this);
+        }
+    }
+
+    private static int InFullRecords(int length) => length - (length % IRecords.Longest);
+
+    // Returns the bytes that a record which was begun has taken.
+    private int FillRecord(ReadOnlySpan<byte> bytes)
+    {
+        int count = _gatheredLength == 0 ? 0 : Math.Min(bytes.Length, IRecords.Longest - _gatheredLength);
+        Gather(bytes[..count]);
+        return count;
+    }
+
+    private void Gather(ReadOnlySpan<byte> bytes)
+    {
+        if (!bytes.IsEmpty && !_isEnding)
+        {
+            bytes.CopyTo(Reserve(bytes.Length));
+            Commit(bytes.Length);
         }
     }
 
@@ -110,6 +132,9 @@ public sealed partial class TlsStream
             _gatheredLength = 0;
             Write(_gathered!.Span[..length]);
         }
+
+        _gathered?.Release();
+        _gathered = null;
     }
 
     private void Write(ReadOnlySpan<byte> bytes)

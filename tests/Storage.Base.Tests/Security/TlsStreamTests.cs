@@ -43,6 +43,24 @@ public sealed class TlsStreamTests : IDisposable
         }
     }
 
+    [Fact]
+    public void PiecesOfAnyLengthThatAreSentTogetherFillTheirRecords()
+    {
+        const int Head = 5,
+            Full = (16 << 10) + 1 + 16; // with its inner type and its tag
+        for (int seed = 0; seed < 10; seed++)
+        {
+            byte[] seen = [.. Transfer(seed, false, false).Item2.Seen];
+            List<int> lengths = [];
+            for (int at = 0; at + Head <= seen.Length; at += Head + lengths[^1])
+            {
+                lengths.Add((seen[at + 3] << 8) | seen[at + 4]);
+            }
+
+            Assert.Equal((50_000 >> 14) + (550_000 >> 14), lengths.Count(length => length == Full));
+        }
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -115,7 +133,20 @@ public sealed class TlsStreamTests : IDisposable
             int length = Math.Min(bytes.Length, random.Next(1, 1 << random.Next(1, 18)));
             PageBuffer piece = _fixture.Pool.Rent(length);
             bytes[..length].CopyTo(piece.Span);
-            stream.Send(piece.Slice(0, length));
+            switch (random.Next(3))
+            {
+                case 0 when length <= StreamOptions.Default.StagingBufferSize:
+                    bytes[..length].CopyTo(stream.Reserve(length));
+                    stream.Commit(length);
+                    break;
+                case 1:
+                    stream.Send(bytes[..length]);
+                    break;
+                default:
+                    stream.Send(piece.Slice(0, length));
+                    break;
+            }
+
             piece.Release();
             bytes = bytes[length..];
         }
