@@ -39,6 +39,29 @@ public sealed class WriteOnceTests
         target.VerifyAndClose();
     }
 
+    [Theory]
+    [InlineData(false, 8, true)]
+    [InlineData(true, 8, false)]
+    [InlineData(true, 120, true)]
+    public void FlashThatFlushesForEachCommitWritesOnlyLargeCommitsOnce(bool flushes, int blocksAtOnce, bool expected)
+    {
+        DiskStoreOptions options = StoreKit.Small with { FlushesForEachCommit = flushes, CheckpointBytes = 768 << 10 };
+        using var kit = new StoreKit(options, inMemory: true) { AccessTime = TimeSpan.FromMilliseconds(0.2) };
+        ScatteredObject target = Open(kit);
+        for (int commit = 0; commit < 400; commit++)
+        {
+            for (int write = 0; write < blocksAtOnce; write++)
+            {
+                target.Write((commit + write) % 16);
+            }
+
+            kit.Loop.RunFor(TimeSpan.FromMilliseconds(2));
+        }
+
+        Assert.Equal(expected, target.Store.WrittenOnceBytes > 0);
+        target.VerifyAndClose();
+    }
+
     [Fact]
     public void TheBlocksOfACommitTakeOneWriteBesideOnePageOfTheJournal()
     {

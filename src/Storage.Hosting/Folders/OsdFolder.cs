@@ -121,6 +121,7 @@ public static class OsdFolder
             (options ?? new DiskStoreOptions()) with
             {
                 Discard = BlockDevices.IsRawDevice(path),
+                FlushesForEachCommit = (Disk.At(path) ?? Disk.Holding(path))?.NeedsFlushes == true,
                 OpenJournal = () => BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.JournalFileName)),
             }
         );

@@ -236,7 +236,7 @@ internal sealed class StoreParts : IDisposable
             Ledger
         );
         Figures = new SpaceFigures(super, Space, Freed, Overlays, Objects, Room, options.FullRatio);
-        WriteOnce = new WriteOncePolicy(Speed, _writeBack, Space, Figures, options.WritesOnceAtAnyLoad);
+        WriteOnce = new WriteOncePolicy(Speed, _writeBack, Space, Figures, options);
         Committer = new Committer(
             new TransactionCheck(Objects),
             new SpaceLimit(super, SpaceParts, Freed, Figures, Checkpointer, options.FullRatio),
@@ -460,7 +460,7 @@ internal sealed class StoreParts : IDisposable
     private void OnCommitted()
     {
         Checkpointer.OnJournalWritten();
-        WriteOnce.Reconsider();
+        WriteOnce.Reconsider(Journal.LastCommitBytes);
         if (WriteOnce.Applies)
         {
             Defragmenter.OnSideWrites();

@@ -33,6 +33,16 @@ public sealed class DiskSurveyTests : IDisposable
         Assert.True(Probe(_disks.Add("sdb"), bad).IsUnread);
     }
 
+    [Theory]
+    [InlineData("write back", "0", true)]
+    [InlineData("write back", "1", false)]
+    [InlineData("write through", "0", false)]
+    public void ADiskAndItsPartitionsNeedFlushesIfNoWritePassesTheirCache(string cache, string fua, bool expected)
+    {
+        Assert.Equal(expected, _disks.Add("sda", $"queue/write_cache={cache}", $"queue/fua={fua}").NeedsFlushes);
+        Assert.Equal(expected, _disks.Add("sda/sda1", "partition=1").NeedsFlushes);
+    }
+
     [Fact]
     public void ASataDiskIsNamedByTheSerialOnItsLabelAlsoBelowALogicalVolume()
     {

@@ -85,6 +85,10 @@ public sealed record Disk(string Path, string Number)
     /// <summary>Whether the kernel takes it for a spinning disk.</summary>
     public bool IsRotational => FactOfWhole("queue/rotational") == "1";
 
+    /// <summary>Whether the kernel follows each durable write with a flush: the disk has a volatile cache, and no
+    /// command that writes through it (FUA).</summary>
+    public bool NeedsFlushes => FactOfWhole("queue/write_cache") == "write back" && FactOfWhole("queue/fua") != "1";
+
     /// <summary>A whole, fixed disk inside this machine: only such are taken without being named.</summary>
     public bool IsPlain =>
         Fact("partition") is null

@@ -91,6 +91,9 @@ internal sealed class Journal
     /// <summary>Bytes written to the ring, and beside it, since the last checkpoint began.</summary>
     public long BytesSinceCheckpoint { get; private set; }
 
+    /// <summary>Bytes that the newest commit has written to the ring and beside it.</summary>
+    public long LastCommitBytes { get; private set; }
+
     /// <summary>The number of the newest transaction that is durable.</summary>
     public ulong DurableTransaction => _durableTransaction;
 
@@ -429,7 +432,8 @@ internal sealed class Journal
         }
 
         _queue.Dequeue();
-        BytesSinceCheckpoint += batch.PaddedLength + batch.SideBytes;
+        LastCommitBytes = batch.PaddedLength + batch.SideBytes;
+        BytesSinceCheckpoint += LastCommitBytes;
         Acknowledge(batch);
         Pump();
         _written();

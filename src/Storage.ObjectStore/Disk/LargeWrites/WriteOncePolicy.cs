@@ -9,13 +9,13 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="writeBack">Knows the load.</param>
 /// <param name="space">Tells how much of the free space is unbroken.</param>
 /// <param name="figures">Tells whether there is room: a block's old unit stays taken until the next checkpoint.</param>
-/// <param name="atAnyLoad">See <see cref="DiskStoreOptions.WritesOnceAtAnyLoad"/>.</param>
+/// <param name="options">Say what a durable write costs, or that the load does not matter.</param>
 internal sealed class WriteOncePolicy(
     DiskSpeed speed,
     WriteBack writeBack,
     SpaceMap space,
     SpaceFigures figures,
-    bool atAnyLoad
+    DiskStoreOptions options
 )
 {
     // Side writes use unbroken space up, and free single units. Large writes must go on finding long runs.
@@ -23,6 +23,11 @@ internal sealed class WriteOncePolicy(
 
     // One of so many commits has none: only blocks that return to their places unmask a hard disk behind a cache.
     private const int ProbeInterval = 128;
+
+    // Where each durable write takes a flush, the second one slows a smaller commit down more than its bytes would.
+    private const double LeastFlushedBytes = 128 << 10;
+    private const double Weight = 1.0 / 64; // of a commit in the mean
+    private double _meanCommitBytes;
     private uint _commits;
     private bool _pays;
 
@@ -36,19 +41,24 @@ internal sealed class WriteOncePolicy(
     public long Blocks { get; private set; }
 
     /// <summary>Decides anew, after each commit.</summary>
-    public void Reconsider() =>
+    /// <param name="committedBytes">What it has written to the ring and beside it.</param>
+    public void Reconsider(long committedBytes)
+    {
+        _meanCommitBytes += (committedBytes - _meanCommitBytes) * Weight;
         _pays =
             (
-                atAnyLoad
+                options.WritesOnceAtAnyLoad
                 || (
                     speed.CommitsFast
                     && !speed.IsSlow
                     && writeBack.IsLoadHeavy
+                    && (!options.FlushesForEachCommit || _meanCommitBytes >= LeastFlushedBytes)
                     && space.UnbrokenShare >= LeastUnbrokenShare
                 )
             )
             && figures.HasRoomForCopies
             && ++_commits % ProbeInterval != 0;
+    }
 
     /// <summary>A side write has so many blocks.</summary>
     public void Count(int blocks)
