@@ -226,6 +226,10 @@ public static class FormatLevel
     /// A backup may be restored in place, which they would neither finish nor guard.</summary>
     public const byte RestoredDisks = NamedLosses;
 
+    /// <summary>A tier on the disks of a slower one keeps only a share of the data; older OSDs would fill it again.
+    /// </summary>
+    public const byte TierShares = NamedLosses;
+
     /// <summary>Jobs and schedules may freeze guests; older gateways would run them without that.</summary>
     public const byte Freezes = NamedLosses;
 

@@ -35,6 +35,13 @@ public static class HeatAdvice
         yield return $"Tier {fastest.Name} serves {Amount.Share(fastest.HitRate)} of the requests. It has room "
             + $"for the hottest {Amount.Bytes(heat.Best.Bytes)}, which get "
             + $"{Amount.Share(heat.Best.RequestShare)}.";
+        if (heat.BoundedByShare)
+        {
+            yield return "It shares its disks with a slower tier, so more flash would not enlarge it. The setting "
+                + "tier_share_ratio says how much of the data it keeps.";
+            yield break;
+        }
+
         yield return heat.WithMoreFlash.RequestShare - heat.Best.RequestShare < 0.005
             ? $"Another {flash} of flash would bring nothing."
             : $"With another {flash} of flash it would {more}.";

@@ -228,6 +228,9 @@ public sealed record OsdOptions
     /// <summary>See <see cref="KnownSettings.WriteOnce"/>.</summary>
     internal bool WritesOnce { get; private init; } = KnownSettings.WriteOnce.Usual;
 
+    /// <summary>See <see cref="KnownSettings.TierShareRatio"/>.</summary>
+    internal double TierShareRatio { get; private init; } = KnownSettings.TierShareRatio.Usual;
+
     /// <summary>See <see cref="KnownSettings.TierTimeScale"/>.</summary>
     internal double TierTimeScale { get; private init; } = KnownSettings.TierTimeScale.Usual;
 
@@ -253,6 +256,7 @@ public sealed record OsdOptions
             MemoryTargetBytes = KnownSettings.MemoryTarget.In(map, osd, MemoryTargetBytes),
             ReadCacheLimitBytes = KnownSettings.ReadCacheLimit.In(map, osd, ReadCacheLimitBytes),
             WritesOnce = KnownSettings.WriteOnce.In(map, osd, WritesOnce),
+            TierShareRatio = KnownSettings.TierShareRatio.In(map, TierShareRatio),
             TierTimeScale = KnownSettings.TierTimeScale.In(map, TierTimeScale),
             ClusterNetwork = map.Level >= FormatLevel.ClusterNetwork ? KnownSettings.ClusterNetwork.In(map) : null,
             WorkProfileName = KnownSettings.WorkProfile.In(map, osd, WorkProfileName),

@@ -448,6 +448,16 @@ public static class KnownSettings
             "A tenant can replace all its volumes, and still get the old ones back."
         );
 
+    public static Setting<double> TierShareRatio { get; } =
+        Declare(
+            "tier_share_ratio",
+            Number(0.01, 1, "of a pool's data"),
+            "0.18",
+            "what stays in copies that lie [on the same disks as a code]"
+                + "(../operate/tiering.md#copies-and-a-code-on-the-same-disks); 1 for all that fits",
+            "With 4+2, the pool then takes less than 0.6 of the space of three copies."
+        );
+
     public static Setting<double> TierTimeScale { get; } =
         Declare(
             TierTime.Setting,

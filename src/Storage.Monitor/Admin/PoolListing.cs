@@ -61,7 +61,7 @@ internal sealed class PoolListing
 
         PoolInfo owner = TierNames.FindOwner(_map.WithTrash.Pools, request.Name);
         reply.Pools.Add(Describe(owner));
-        reply.Pools[0].Summary.Add(TierTexts.Summarize(_map, owner));
+        reply.Pools[0].Summary.Add(TierTexts.Summarize(_map, owner).Concat(CopiesAboveCode.Suggest(_map, owner)));
         reply.Pools[0].Warnings.Add(TierTexts.Warn(_map, owner));
         return reply;
     }
@@ -86,9 +86,8 @@ internal sealed class PoolListing
             ? _map.FindPool(first.PoolId)
             : null;
         double holds = fastest is null ? 0 : CapacityOf(fastest);
-        double diskPerByte = fastest is null
-            ? CopiesOfNewTier
-            : (double)fastest.Size / (fastest.Layout?.DataShards ?? 1);
+        double most = fastest is null ? double.PositiveInfinity : ShareOf(fastest);
+        double diskPerByte = fastest is null ? CopiesOfNewTier : TierShare.DiskPerByte(fastest);
         return new PoolHeatReply
         {
             Epoch = _map.Epoch.Value,
@@ -100,8 +99,9 @@ internal sealed class PoolListing
                 curve.RequestsPerDay > 0 && stored > 0 ? s_dataShares.Select(share => curve.At(share * stored)) : [],
             },
             Tiers = { tiers },
-            Best = curve.At(holds),
-            WithMoreFlash = curve.At(holds + (flash * _watermark / diskPerByte)),
+            Best = curve.At(Math.Min(most, holds)),
+            BoundedByShare = most < Math.Min(holds, stored),
+            WithMoreFlash = curve.At(Math.Min(most, holds + (flash * _watermark / diskPerByte))),
             MoreFlashBytes = flash,
             CountedRequests = (ulong)sample,
             SmallSample = sample < HeatCurve.LeastSample,
@@ -265,6 +265,25 @@ internal sealed class PoolListing
         }
 
         return available;
+    }
+
+    // What a tier may hold beside slower ones on the same OSDs; infinite if there are none.
+    private double ShareOf(PoolInfo store)
+    {
+        OsdId[] osds = [.. SharesOf(store).Keys];
+        PoolInfo[] bounding =
+        [
+            .. _map.TiersOf(store)
+                .Where(other => TierShare.IsBoundedBy(_map, store, other) && osds.Any(SharesOf(other).ContainsKey)),
+        ];
+        return bounding.Length == 0
+            ? double.PositiveInfinity
+            : TierShare.MostBytes(
+                store,
+                KnownSettings.TierShareRatio.In(_map),
+                bounding.Append(store).Sum(one => (double)_held.GetValueOrDefault(one.Id).Bytes),
+                osds.Sum(osd => (double)(_statistics.Of(osd)?.TotalBytes ?? 0))
+            );
     }
 
     // What a fast tier holds when its fullest OSD is at the watermark.

@@ -15,6 +15,9 @@ internal sealed class PoolVerbs(MapLeader leader)
     /// <summary>Adds the method.</summary>
     public void AddTo(AdminVerbs verbs) => verbs.Change<PoolCreateRequest>("PoolCreate", CreatePool);
 
+    private IEnumerable<string> SuggestTier(long pool) =>
+        leader.Map is { } map && map.FindPool(pool) is { } owner ? CopiesAboveCode.Suggest(map, owner) : [];
+
     private void CreatePool(PoolCreateRequest request, AdminReplyTo reply)
     {
         PoolLimits.JudgeName(request.Name);
@@ -168,7 +171,7 @@ internal sealed class PoolVerbs(MapLeader leader)
                             Epoch = outcome.Epoch.Value,
                             PoolId = id,
                             Created = outcome.Changed,
-                            Summary = { description?.Summarize() ?? [] },
+                            Summary = { description?.Summarize() ?? [], SuggestTier(id) },
                             Warnings = { description?.Warn() ?? [] },
                         }
                     )

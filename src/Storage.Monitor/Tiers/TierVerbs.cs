@@ -37,7 +37,7 @@ internal sealed class TierVerbs(MapLeader leader)
                             answer = new PoolCreateReply
                             {
                                 PoolId = owner.Id,
-                                Summary = { TierTexts.Outline(map, owner) },
+                                Summary = { TierTexts.Outline(map, owner), CopiesAboveCode.Suggest(map, owner) },
                                 Warnings = { Warn(map, owner) },
                             };
                         }
@@ -149,7 +149,9 @@ internal sealed class TierVerbs(MapLeader leader)
         );
     }
 
-    private static void Add(MapDraft draft, PoolInfo owner, TierSpec spec, PoolTierAddRequest request)
+    /// <summary>Puts a <c>PoolTierAdd</c> into a draft.</summary>
+    /// <exception cref="RefusedException">The pool or the cluster cannot have that tier.</exception>
+    public static void Add(MapDraft draft, PoolInfo owner, TierSpec spec, PoolTierAddRequest request)
     {
         TierEdits.RequireSupport(draft);
         IReadOnlyList<PoolTier> tiers = TierNames.TiersOf(draft.Crush, owner);

@@ -25,7 +25,8 @@ internal sealed class TierWorld
     /// <param name="capacities">For each tier but the slowest: the objects that would fill its disks.</param>
     /// <param name="directory">Which tier the pool's own PGs are.</param>
     /// <param name="slowCode">The code of the slowest tier; null for copies.</param>
-    public TierWorld(int[] capacities, int directory = 0, StripeLayout? slowCode = null)
+    /// <param name="sharesDisks">All tiers lie on the disks of the fastest.</param>
+    public TierWorld(int[] capacities, int directory = 0, StripeLayout? slowCode = null, bool sharesDisks = false)
     {
         int tiers = capacities.Length + 1;
         Cluster = new OsdCluster(tiers * DisksPerTier);
@@ -39,7 +40,7 @@ internal sealed class TierWorld
 
         for (int tier = 0; tier < tiers; tier++)
         {
-            crush = crush.WithReplicatedRule($"rule{tier}", "default", "host", $"class{tier}");
+            crush = crush.WithReplicatedRule($"rule{tier}", "default", "host", $"class{(sharesDisks ? 0 : tier)}");
         }
 
         Tiers = [.. Enumerable.Range(0, tiers).Select(tier => tier == directory ? Owner : Owner + 1 + tier)];

@@ -7,8 +7,8 @@ namespace Storage.Osd;
 /// <summary>
 /// Decides in which tier the objects belong whose primary this OSD is. It keeps only soft state, and never makes a
 /// client wait. Requests leave heat (<see cref="RequestCounter"/>); hot objects move up (<see cref="Promotions"/>),
-/// cold ones down when their disks fill (<see cref="Demotions"/>), and others because of a wish or a drain
-/// (<see cref="Sweeper"/>).
+/// cold ones down when their disks or their budget fill (<see cref="Demotions"/>), and others because of a wish or a
+/// drain (<see cref="Sweeper"/>).
 /// </summary>
 internal sealed class TierPolicy
 {
@@ -41,7 +41,7 @@ internal sealed class TierPolicy
     {
         _state = state;
         _groups = new LedGroups(state, groups, splits, _meter.Clock);
-        _room = new TierRoom(state, space);
+        _room = new TierRoom(state, space, new TierBudgets(state, groups, _groups));
         _moves = new MoveContext(state, work, tiers, Pump);
         var promotions = new Promotions(state, _meter, _groups);
         _demotions = new Demotions(state, work, _meter, _groups, _room) { Stepped = Pump };
@@ -167,9 +167,9 @@ internal sealed class TierPolicy
         TimeSpan elapsed = _state.Now - (_tickedAt ?? _state.Now);
         _tickedAt = _state.Now;
         _meter.Advance(elapsed, _state.Options.TierTimeScale);
-        _room.Tick(elapsed);
         _moves.Tick(elapsed);
         _groups.Refresh();
+        _room.Tick(elapsed);
         if (_state.IsUp)
         {
             Requests.Tick();
@@ -185,12 +185,17 @@ internal sealed class TierPolicy
         || TierChoice.IsMetadata(group, id.Name)
         || _room.FillWith(group, bytes) <= _room.Marks.Ceiling;
 
-    // Promotions leave half of the headroom to new objects.
+    // Promotions leave half of the headroom to new objects. A budget may be exceeded by one object, or a primary whose
+    // budget holds only a few could never exchange one.
     private bool TakesHot(GroupState group, MoveClaim claim, long bytes)
     {
         (double fill, TierFill marks) = (_room.FillWith(group, bytes), _room.Marks);
-        return fill <= marks.Free
-            || (fill <= (marks.Target + marks.Ceiling) / 2 && _demotions.WouldGiveWay(group, claim.CertainHeat, bytes));
+        bool isBudgetUsed = _room.BudgetFillWith(group, bytes) > marks.Free;
+        return (fill <= marks.Free && !isBudgetUsed)
+            || (
+                Math.Max(fill, _room.BudgetFillWith(group, 0)) <= (marks.Target + marks.Ceiling) / 2
+                && _demotions.WouldGiveWay(group, claim.CertainHeat, bytes, isBudgetUsed)
+            );
     }
 
     private void Pump()

@@ -4,10 +4,10 @@ using Storage.ObjectStore;
 namespace Storage.Osd;
 
 /// <summary>
-/// Knows some of the coldest objects of the faster tiers, and moves them down while their disks are above the target.
-/// Cold objects have no counters, so they are found by samples: a PG lists its objects by hash, which is a random
-/// order. Each demotion and each offer of a hot object pays for 16 more samples; nothing is read without one of these.
-/// All pools of the OSD compete in one list.
+/// Knows some of the coldest objects of the faster tiers, and moves them down while their disks are above the target,
+/// or their tier is above its budget. Cold objects have no counters, so they are found by samples: a PG lists its
+/// objects by hash, which is a random order. Each demotion and each offer of a hot object pays for 16 more samples;
+/// nothing is read without one of these. All pools of the OSD compete in one list.
 /// </summary>
 internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter meter, LedGroups groups, TierRoom room)
     : ReadingWork(state, work),
@@ -29,6 +29,7 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
     private List<Resident> _coldest = [];
     private TimeSpan _relaxedAt;
     private LedGroup? _sampled;
+    private long _offeredTier; // whose budget the last offer needed; 0 for none
     private int _nextGroup;
     private int _samplesOwed;
     private uint _searchedAt = uint.MaxValue / 2;
@@ -39,18 +40,26 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
     public bool IsUrgent => groups.All.Exists(group => MayDemote(group) && room.LacksHeadroom(group.State));
 
     /// <summary>Whether a hot object is to take the place of the coldest that the members of a PG know.</summary>
-    public bool WouldGiveWay(GroupState group, float certainHeat, long bytes)
+    /// <param name="group">The PG that would get the object.</param>
+    /// <param name="certainHeat">The object's.</param>
+    /// <param name="bytes">Its size.</param>
+    /// <param name="isForBudget">Only this primary's objects of the same tier can make room.</param>
+    public bool WouldGiveWay(GroupState group, float certainHeat, long bytes, bool isForBudget)
     {
         _samplesOwed = Math.Min(_samplesOwed + SamplesPerUse, MostKnown);
         Sort();
-        float coldest = Math.Min(DensityOf(_coldest.FirstOrDefault()), room.ColdestOfOthers(group).Any);
+        _offeredTier = isForBudget ? group.Pool.Id : 0;
+        float coldest = isForBudget
+            ? DensityOf(_coldest.Find(resident => resident.Group.State.Pool.Id == _offeredTier))
+            : Math.Min(DensityOf(_coldest.FirstOrDefault()), room.ColdestOfOthers(group).Any);
         return HeatRules.Displaces(certainHeat, bytes, coldest);
     }
 
     /// <summary>Keeps what other OSDs are told up to date.</summary>
     public void Tick()
     {
-        _relaxedAt = groups.All.Exists(IsPressed) ? _relaxedAt : _state.Now;
+        bool areDisksPressed = groups.All.Exists(group => MayDemote(group) && room.AreDisksPressed(group.State));
+        _relaxedAt = areDisksPressed ? _relaxedAt : _state.Now;
         if (_coldest.Count > 0)
         {
             Sort();
@@ -112,6 +121,11 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
 
         List<LedGroup> pressed = groups.All.FindAll(IsPressed),
             wanted = pressed.Count > 0 ? pressed : groups.All.FindAll(MayDemote);
+        if (pressed.Count == 0 && wanted.Exists(group => group.State.Pool.Id == _offeredTier))
+        {
+            wanted.RemoveAll(group => group.State.Pool.Id != _offeredTier);
+        }
+
         if (wanted.Count == 0)
         {
             _samplesOwed = 0;
@@ -170,6 +184,11 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
 
     private bool IsItsTurn(Resident resident)
     {
+        if (room.IsOverBudget(resident.Group.State))
+        {
+            return true; // each primary has its own
+        }
+
         (ColdestObjects others, float own) = (room.ColdestOfOthers(resident.Group.State), DensityOf(resident));
         return _state.Now - _relaxedAt >= s_agreement
             ? own <= others.Pressed * Tolerance
