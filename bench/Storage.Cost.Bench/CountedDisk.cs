@@ -1,4 +1,3 @@
-using System.Collections;
 using System.Runtime.CompilerServices;
 using Microsoft.Win32.SafeHandles;
 using Storage.ObjectStore.Device;
@@ -6,7 +5,7 @@ using Storage.Reactor;
 
 namespace Storage.Cost.Bench;
 
-/// <summary>A sparse file as flash on virtual time.</summary>
+/// <summary>A sparse file as flash on virtual time. A large write of equal blocks takes no room in the file.</summary>
 /// <param name="meter">Counts.</param>
 /// <param name="path">The file.</param>
 /// <param name="writeMicroseconds">What each write takes. The disk ends four in that time, and no more.</param>
@@ -15,15 +14,12 @@ internal sealed class CountedDisk(Meter meter, string path, int writeMicrosecond
     private const int Block = 4096;
     private const int ReadMicroseconds = 80;
 
-    private readonly BitArray _isFiller = new((int)(new FileInfo(path).Length / Block));
+    private readonly byte[]?[] _repeated = new byte[new FileInfo(path).Length / Block][]; // null where the file counts
+    private readonly List<byte[]> _blocks = [];
     private readonly SafeFileHandle _file = File.OpenHandle(path, FileMode.Open, FileAccess.ReadWrite);
     private readonly Queue<(BlockCompletion Completion, int Result)> _reads = [];
     private readonly Queue<(BlockCompletion Completion, int Result)> _writes = [];
     private TimeSpan _writesUntil;
-
-    /// <summary>A large write that begins and ends with this block is taken to consist of it, and takes no room in the
-    /// file.</summary>
-    public static byte[] Filler { get; } = new Random(4).GetItems<byte>([.. "0123456789abcdef"u8], Block);
 
     public long Length => RandomAccess.GetLength(_file);
 
@@ -75,15 +71,26 @@ internal sealed class CountedDisk(Meter meter, string path, int writeMicrosecond
 
     private void Store(long offset, ReadOnlySpan<byte> data)
     {
-        bool isFiller = data.Length >= 16 * Block && data.StartsWith(Filler) && data.EndsWith(Filler);
-        for (int block = 0; block < data.Length / Block; block++)
+        // Comparing all of a large store's data would take longer than its rows.
+        bool repeats = data.Length >= 16 * Block && data.EndsWith(meter.IsFilling ? data[..Block] : data[..^Block]);
+        _repeated.AsSpan((int)(offset / Block), data.Length / Block).Fill(repeats ? Keep(data[..Block]) : null);
+        meter.DiskBytes += data.Length;
+        meter.FileBytes += repeats ? 0 : data.Length;
+        RandomAccess.Write(_file, repeats ? [] : data, offset);
+    }
+
+    private byte[] Keep(ReadOnlySpan<byte> block)
+    {
+        foreach (byte[] known in _blocks)
         {
-            _isFiller[(int)(offset / Block) + block] = isFiller;
+            if (block.SequenceEqual(known))
+            {
+                return known;
+            }
         }
 
-        meter.DiskBytes += data.Length;
-        meter.FileBytes += isFiller ? 0 : data.Length;
-        RandomAccess.Write(_file, isFiller ? [] : data, offset);
+        _blocks.Add(block.ToArray());
+        return _blocks[^1];
     }
 
     private void Load(long offset, Span<byte> data)
@@ -95,10 +102,7 @@ internal sealed class CountedDisk(Meter meter, string path, int writeMicrosecond
 
         for (int block = 0; block < data.Length / Block; block++)
         {
-            if (_isFiller[(int)(offset / Block) + block])
-            {
-                Filler.CopyTo(data[(block * Block)..]);
-            }
+            _repeated[(offset / Block) + block]?.CopyTo(data[(block * Block)..]);
         }
     }
 }

@@ -14,8 +14,14 @@ internal sealed record Load(bool Writes, int Depth, int Requests = 1000, int Byt
     /// differently from a burst, and needs a quarter of a second to tell them apart.</summary>
     public TimeSpan LeadIn { get; init; } = TimeSpan.FromMilliseconds(Writes && Bytes == 4096 ? 260 : 0);
 
+    /// <summary>Nine of ten go to the last tenth of the volume.</summary>
+    public bool IsSkewed { get; init; }
+
+    /// <summary>Before that, the load runs for about so long at a low rate, and tiers follow it.</summary>
+    public int SettlingSeconds { get; init; }
+
     public override string ToString() =>
-        $"{(Bytes == 4096 ? "" : $"{Bytes >> 20}M ")}{(Writes ? "write" : "read")} {Depth}";
+        $"{(IsSkewed ? "hot " : "")}{(Bytes == 4096 ? "" : $"{Bytes >> 20}M ")}{(Writes ? "write" : "read")} {Depth}";
 }
 
 /// <summary>A cluster, and the rows that are counted on it. bench/cost describes each.</summary>
@@ -45,6 +51,14 @@ internal sealed record Layout(string Name, Load[] Loads)
         JournalBytes = 8 << 20,
     };
 
+    private static readonly Load s_hot = s_write with { IsSkewed = true, Requests = 3000 };
+    private static readonly Layout s_six = new("6", [s_hot])
+    {
+        Osds = 6,
+        VolumeBytes = 512 << 20,
+        ObjectOrder = 20,
+    };
+
     public static Layout[] All { get; } =
     [
         new("copies", s_everyKind),
@@ -58,6 +72,15 @@ internal sealed record Layout(string Name, Load[] Loads)
         {
             Name = "24-tls",
             HasTls = true,
+        },
+        s_six,
+        s_six with
+        {
+            Name = "6-tiers",
+            Loads = [s_hot with { SettlingSeconds = 30 }, s_write],
+            SlowTier = StripeLayout.Parse("4+2"),
+            TierTimeScale = 0.001,
+            FillsBackwards = true,
         },
         // The lead-in fills the upper levels of the database with scattered changes, and the count spans several
         // compactions of level 0. Reads come last, so that they find those levels too.
@@ -82,6 +105,13 @@ internal sealed record Layout(string Name, Load[] Loads)
 
     /// <summary>The code of a second tier; null for none.</summary>
     public StripeLayout? SlowTier { get; init; }
+
+    /// <summary>The setting <c>tier_time_scale</c>.</summary>
+    public double TierTimeScale { get; init; } = 1;
+
+    /// <summary>The fill is no stream, so all data starts in the fast tier, which ends up as full as it may be. The
+    /// hot data leaves it first, and has to displace other data to come back.</summary>
+    public bool FillsBackwards { get; init; }
 
     public bool HasTls { get; init; }
 

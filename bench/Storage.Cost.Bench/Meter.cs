@@ -20,6 +20,12 @@ internal sealed partial class Meter(bool countsInstructions)
     /// <summary>Null where connections are plain.</summary>
     public MeteredTls? Tls { get; set; }
 
+    /// <summary>True while a volume is filled with one block, and no other data is written.</summary>
+    public bool IsFilling { get; set; }
+
+    /// <summary>The data that clients have stored; 0 if it is not known.</summary>
+    public long DataBytes { get; set; }
+
     public long Messages { get; set; }
 
     public long Packets { get; set; }
@@ -122,6 +128,7 @@ internal sealed partial class Meter(bool countsInstructions)
         GC.EndNoGCRegion();
         blocks = MetadataDatabase.BlocksReadByThisThread - blocks;
         long[] sums = [Messages, Packets, DiskReads, DiskWrites, DiskBytes + written, blocks, written, allocated];
-        Console.WriteLine($"{phase}\t{requests}\t{string.Join('\t', sums)}");
+        double space = DataBytes == 0 ? 0 : Stores.Sum(store => (double)store.Usage.UsedBytes) / DataBytes;
+        Console.WriteLine($"{phase}\t{requests}\t{space:F3}\t{string.Join('\t', sums)}");
     }
 }

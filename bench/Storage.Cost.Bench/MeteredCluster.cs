@@ -37,7 +37,11 @@ internal sealed class MeteredCluster
         }
 
         meter.Rest();
-        _monitor.ChangeNow(increment => increment.Pools.AddRange(PoolsOf(increment.Epoch)));
+        _monitor.ChangeNow(increment =>
+        {
+            increment.Pools.AddRange(PoolsOf(increment.Epoch));
+            increment.Configuration["global/" + TierTime.Setting] = $"{layout.TierTimeScale}";
+        });
         var options = new ClientOptions { MonitorAddresses = [_monitor.Address], ClientId = 7 };
         Client = new ObjectClient(
             meter.Loop,

@@ -19,21 +19,20 @@ internal sealed class VolumeLoads(MeteredCluster cluster)
 
     public void Measure()
     {
-        cluster.Meter.Run(FillAsync);
-        cluster.Meter.Rest();
+        Meter meter = cluster.Meter;
+        meter.IsFilling = true;
+        meter.Run(FillAsync);
+        meter.Rest();
+        (meter.IsFilling, meter.DataBytes) = (false, _layout.VolumeBytes);
         foreach (Load load in _layout.Loads)
         {
-            cluster.Meter.Measure(
-                $"{_layout.Name} {load}",
-                load.Requests,
-                load.Writes,
-                () =>
-                {
-                    _left = load.Requests;
-                    return () => Task.WhenAll(Enumerable.Range(0, load.Depth).Select(_ => WorkAsync(load)));
-                },
-                load.LeadIn
-            );
+            for (int round = 0; round < load.SettlingSeconds; round++)
+            {
+                meter.Run(Prepare(load with { Requests = 700 }));
+                meter.Loop.RunFor(TimeSpan.FromSeconds(1));
+            }
+
+            meter.Measure($"{_layout.Name} {load}", load.Requests, load.Writes, () => Prepare(load), load.LeadIn);
         }
     }
 
@@ -43,6 +42,22 @@ internal sealed class VolumeLoads(MeteredCluster cluster)
         {
             throw new IOException($"a request has ended with {result}");
         }
+    }
+
+    private Func<Task> Prepare(Load load)
+    {
+        _left = load.Requests;
+        return () => Task.WhenAll(Enumerable.Range(0, load.Depth).Select(_ => WorkAsync(load)));
+    }
+
+    private long ChooseOffset(Load load)
+    {
+        int places = (int)(_layout.VolumeBytes / load.Bytes);
+        int place =
+            !load.IsSkewed ? _random.Next(places)
+            : _random.Next(10) < 9 ? _random.Next(places / 10 * 9, places)
+            : _random.Next(places / 10 * 9);
+        return (long)place * load.Bytes;
     }
 
     private async Task FillAsync()
@@ -57,14 +72,15 @@ internal sealed class VolumeLoads(MeteredCluster cluster)
         await store.CreateAsync(VolumeName.Parse("disk"), _layout.VolumeBytes, _layout.ObjectOrder);
         _session = await new GatewayCore(store, new("gateway")).OpenAsync("disk", new("guest:1", []), default);
         BufferSegment data = BufferPool.Shared.Rent(FillBytes).Slice(0, FillBytes);
-        for (int at = 0; at < FillBytes; at += CountedDisk.Filler.Length)
+        for (int at = 0; at < FillBytes; at += 4096)
         {
-            CountedDisk.Filler.CopyTo(data.Span[at..]);
+            _data.AsSpan(0, 4096).CopyTo(data.Span[at..]);
         }
 
         data.ComputeChecksum();
-        for (long offset = 0; offset < _layout.VolumeBytes; offset += FillBytes)
+        for (long done = 0; done < _layout.VolumeBytes; done += FillBytes)
         {
+            long offset = _layout.FillsBackwards ? _layout.VolumeBytes - FillBytes - done : done;
             Expect(await _session.WriteAsync(offset, data));
         }
 
@@ -77,7 +93,7 @@ internal sealed class VolumeLoads(MeteredCluster cluster)
         (bool writes, int bytes) = (load.Writes, load.Bytes);
         while (_left-- > 0)
         {
-            long offset = (long)_random.Next((int)(_layout.VolumeBytes / bytes)) * bytes;
+            long offset = ChooseOffset(load);
             TimeSpan began = cluster.Meter.Loop.Now;
             BufferSegment data = writes ? CopyOfData(bytes) : default;
             Expect(await (writes ? _session.WriteAsync(offset, data) : _session.ReadAsync(offset, bytes, read)));
