@@ -14,12 +14,21 @@ internal sealed class FencedOwners
     private Dictionary<ulong, bool> _older = [];
     private ulong _lastAllowed;
 
+    /// <summary>The newest epoch in which a fence may have ended whose owner this client has not seen.</summary>
+    public Epoch MissedUpTo { get; private set; }
+
     /// <summary>Notes that an operation rests on an owner, and says whether it may be sent. 0 is no owner.</summary>
     public bool TryUse(ulong owner) => owner == 0 || owner == _lastAllowed || LookUp(owner);
 
-    /// <summary>Follows the step from one map to a later one.</summary>
-    public void Follow(ClusterMap before, ClusterMap after)
+    /// <summary>Follows the step from one map to a later one, or to the first one.</summary>
+    public void Follow(ClusterMap? before, ClusterMap after)
     {
+        if (before is null)
+        {
+            MissedUpTo = after.EndedFences.Last;
+            return;
+        }
+
         uint ended = unchecked(after.EndedFences.Count - before.EndedFences.Count);
         if (ended == 0)
         {
@@ -30,6 +39,7 @@ internal sealed class FencedOwners
 
         // A fence that began and ended in maps that were skipped may have been anybody's.
         ulong[] doubted = seen.Length == ended ? [] : [.. _older.Keys, .. _recent.Keys];
+        MissedUpTo = seen.Length == ended ? MissedUpTo : after.EndedFences.Last;
         foreach (ulong owner in doubted.Concat(seen))
         {
             _recent[owner] = true;

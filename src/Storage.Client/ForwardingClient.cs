@@ -19,6 +19,10 @@ public abstract class ForwardingClient(IObjectClient client) : IObjectClient
 
     ClusterClock? IObjectClient.Clock => client.Clock;
 
+    void IObjectClient.Seed(ClusterMap map) => client.Seed(map);
+
+    bool IObjectClient.MayBeFenced(ulong lockOwner, Epoch since) => client.MayBeFenced(lockOwner, since);
+
     /// <inheritdoc/>
     public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default) =>
         client.WaitForMapAsync(atLeast, cancellation);

@@ -31,6 +31,19 @@ public interface IObjectClient
     [Experimental(NoPromise.Id)]
     public ClusterClock? Clock => null;
 
+    /// <summary>Takes a copy of another client's map, unless it has a newer one. A client that does not follow the
+    /// monitors by itself does nothing.</summary>
+    /// <param name="map">A map of the same cluster.</param>
+    [Experimental(NoPromise.Id)]
+    public void Seed(ClusterMap map) { }
+
+    /// <summary>Whether it knows that it or a lock's owner was fenced, or has missed maps that could have said so of
+    /// the owner.</summary>
+    /// <param name="lockOwner">The owner; 0 to ask only about the client.</param>
+    /// <param name="since">An epoch up to which the caller knows that the owner was not fenced.</param>
+    [Experimental(NoPromise.Id)]
+    public bool MayBeFenced(ulong lockOwner, Epoch since) => false;
+
     /// <summary>Waits for a map.</summary>
     /// <param name="atLeast">Its epoch or a later one; <see cref="Epoch.None"/> takes the first that comes.</param>
     /// <param name="cancellation">Ends the waiting.</param>

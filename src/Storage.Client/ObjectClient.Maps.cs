@@ -95,10 +95,7 @@ public sealed partial class ObjectClient
             lane.Follow(map, _hints, _near);
         }
 
-        if (before is not null)
-        {
-            _owners.Follow(before, map);
-        }
+        _owners.Follow(before, map);
 
         // A later map of the same update may have ended that fence.
         _fenced |= map.Blocklist.ContainsKey(_options.ClientId);

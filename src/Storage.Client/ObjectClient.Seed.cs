@@ -12,4 +12,8 @@ public sealed partial class ObjectClient
     /// <param name="map">A map of the same cluster.</param>
     [Experimental(NoPromise.Id)]
     public void Seed(ClusterMap map) => OnMapUpdate(new MapUpdate(map.Encode(), []));
+
+    /// <inheritdoc/>
+    bool IObjectClient.MayBeFenced(ulong lockOwner, Epoch since) =>
+        _fenced || !_owners.TryUse(lockOwner) || (lockOwner != 0 && since < _owners.MissedUpTo);
 }

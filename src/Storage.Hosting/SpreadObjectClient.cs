@@ -5,23 +5,14 @@ using Storage.Messaging;
 namespace Storage.Hosting;
 
 /// <summary>
-/// Spreads operations over a growing number of clients, for any thread. Objects fall into slots by their names, and a
-/// slot changes its client only while none of its operations is under way. So the operations on one object are still
-/// carried out in the order of their issue. Maps and listings come from the first client.
+/// Spreads operations over a growing number of clients, for callers that have no loop of their own. The operations on
+/// one object are still carried out in the order of their issue (<see cref="ObjectSlots"/>). Maps and listings come
+/// from the first client. For any thread.
 /// </summary>
 /// <param name="first">The first client. It and all others must be usable from any thread.</param>
 public sealed class SpreadObjectClient(IObjectClient first) : ForwardingClient(first)
 {
-    private const int Slots = 4096;
-
-    // A slot holds its client's number in the upper byte, and the count of its operations below.
-    private const int ClientShift = 24;
-    private const int CountMask = (1 << ClientShift) - 1;
-
-    // In the count of a slot that keeps its client for good.
-    private const int Pinned = 1 << (ClientShift - 1);
-
-    private readonly int[] _slots = new int[Slots];
+    private readonly ObjectSlots _slots = new();
     private volatile IObjectClient[] _clients = [first];
 
     /// <summary>The clients that it uses.</summary>
@@ -40,8 +31,8 @@ public sealed class SpreadObjectClient(IObjectClient first) : ForwardingClient(f
         CancellationToken cancellation = default
     )
     {
-        int slot = (objectName?.GetHashCode(StringComparison.Ordinal) ?? 0) & (Slots - 1);
-        int number = Enter(slot);
+        int slot = (objectName?.GetHashCode(StringComparison.Ordinal) ?? 0) & (ObjectSlots.Count - 1);
+        int number = _slots.Enter(slot, slot % _clients.Length);
         try
         {
             return await _clients[number]
@@ -50,26 +41,12 @@ public sealed class SpreadObjectClient(IObjectClient first) : ForwardingClient(f
         }
         catch (OperationCanceledException) when (operation.IsWrite)
         {
-            // The write may still be on its way. Only the same client's later operations are sure to come behind it.
-            Interlocked.Or(ref _slots[slot], Pinned);
+            _slots.Pin(slot);
             throw;
         }
         finally
         {
-            Interlocked.Decrement(ref _slots[slot]);
-        }
-    }
-
-    private int Enter(int slot)
-    {
-        while (true)
-        {
-            int before = Volatile.Read(ref _slots[slot]);
-            int after = (before & CountMask) == 0 ? ((slot % _clients.Length) << ClientShift) + 1 : before + 1;
-            if (Interlocked.CompareExchange(ref _slots[slot], after, before) == before)
-            {
-                return after >> ClientShift;
-            }
+            _slots.Leave(slot);
         }
     }
 }

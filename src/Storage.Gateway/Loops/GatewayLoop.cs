@@ -1,5 +1,6 @@
 using System.Globalization;
 using Storage.Block;
+using Storage.Client;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
 
@@ -15,7 +16,7 @@ public sealed class GatewayLoop
         {
             BufferPool.KeepForThisThread();
             Load = new LoopLoad(thread.Loop);
-            Helpers = new ReadHelpers(this);
+            store.Relay = new ObjectRelay(thread.Loop, store.DataClient, new LoopHelpers(this).Pick);
         }
 
         Core = new GatewayCore(store, options, all.Count > 1 ? this : null);
@@ -35,9 +36,6 @@ public sealed class GatewayLoop
 
     /// <summary>Its clock of CPU time, of which each observer takes a copy; null if it is the only loop.</summary>
     internal LoopLoad? Load { get; }
-
-    /// <summary>The loops that fetch a part of its reads; null if it is the only loop.</summary>
-    internal ReadHelpers? Helpers { get; }
 
     /// <summary>The connections that have moved here.</summary>
     internal long Arrivals { get; set; }
@@ -64,7 +62,9 @@ public sealed class GatewayLoop
         page.Counter("storage_gateway_moved_connections_total", "Connections that have moved to their volume's loop")
             .Add(Arrivals);
         page.Counter("storage_gateway_helped_reads_total", "Reads that another loop has fetched for a busy one")
-            .Add(Helpers?.PassedOn ?? 0);
+            .Add(Core.Store.Relay?.Reads ?? 0);
+        page.Counter("storage_gateway_helped_writes_total", "Writes that another loop has sent for a busy one")
+            .Add(Core.Store.Relay?.Writes ?? 0);
         if (Number > 0)
         {
             Core.WriteRefusals(page);

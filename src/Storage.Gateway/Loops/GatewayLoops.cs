@@ -60,7 +60,7 @@ public sealed class GatewayLoops
     /// <summary>The volumes that have a home at the moment.</summary>
     public int Volumes => _volumes.Sum();
 
-    /// <summary>The share of a core, 0 to 1, from which a loop lets others fetch a part of its reads.</summary>
+    /// <summary>The share of a core, 0 to 1, from which a loop gives a part of its operations to others.</summary>
     public double BusyShare { get; init; } = LoopLoad.BusyShare;
 
     /// <summary>The first loop, and the others that have started.</summary>

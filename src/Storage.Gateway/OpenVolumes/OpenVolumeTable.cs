@@ -56,7 +56,6 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         bool isFirst = open is null || IsUnusable(open);
         if (isFirst)
         {
-            found.ReadClient = loop?.Helpers is { } helpers ? helpers.Pick : null;
             var layers = new LayerStack(found, registry, options, GroupOf(found.Info), keys);
             Task earlierClosed = Task.WhenAll(_closing.Where(other => other.Id == id).Select(other => other.Closing!));
             _all.Add(_current[id] = open = new OpenVolume(found, registry, layers, client, earlierClosed));

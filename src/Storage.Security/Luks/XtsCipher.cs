@@ -8,7 +8,7 @@ namespace Storage.Luks;
 /// <summary>
 /// AES-XTS (IEEE 1619): each unit of a disk is encrypted by its number, in place as it were, so that nothing has to be
 /// stored beside it. Whoever changes stored bytes changes 16 bytes of plain text to others that he cannot choose; that
-/// it was done is not found out here. For one thread at a time.
+/// it was done is not found out here. For any thread.
 /// </summary>
 public sealed class XtsCipher : IDisposable
 {
@@ -20,6 +20,7 @@ public sealed class XtsCipher : IDisposable
     private readonly Vector128<byte>[] _tweaking = [];
     private readonly Aes? _data;
     private readonly Aes? _tweak;
+    private readonly Lock _portable = new(); // those two are for one thread at a time
 
     /// <summary>Creates the cipher.</summary>
     /// <param name="key">32 bytes for AES-128, 64 for AES-256: one half for the data, one for the numbers.</param>
@@ -95,8 +96,11 @@ public sealed class XtsCipher : IDisposable
         }
         else
         {
-            _tweak!.EncryptEcb(tweak, tweak, PaddingMode.None);
-            RunPortable(Vector128.Create<byte>(tweak), source, target, encrypts);
+            lock (_portable)
+            {
+                _tweak!.EncryptEcb(tweak, tweak, PaddingMode.None);
+                RunPortable(Vector128.Create<byte>(tweak), source, target, encrypts);
+            }
         }
     }
 

@@ -8,7 +8,7 @@ namespace Storage.Volumes;
 /// Reads ahead of a client that reads in order with small requests, if the volume's header asks for a cache. It does so
 /// only where nobody else can write: in a snapshot, or while this gateway holds the lock.
 /// </summary>
-public sealed class ReadAheadVolume : VolumeLayer
+public sealed class ReadAheadVolume : VolumeLayer, IEncryptsOnSending
 {
     private const int WindowBytes = 512 << 10;
     private const int LongestRequest = WindowBytes / 4;
@@ -32,6 +32,8 @@ public sealed class ReadAheadVolume : VolumeLayer
     /// <summary>Nothing is read ahead, and nothing that was read ahead is served. Multipath hosts need that: another
     /// gateway may serve their writes before this one has learned that it is fenced.</summary>
     public bool IsSuspended { get; set; }
+
+    bool IEncryptsOnSending.HasHelpers => _image.Route.HasHelpers;
 
     // The same as long as nobody else can have written; null if somebody can.
     private int? Tenure =>
@@ -82,6 +84,17 @@ public sealed class ReadAheadVolume : VolumeLayer
     {
         Spoil(offset, data.Length);
         return _image.WriteAsync(offset, data, cancellation);
+    }
+
+    ValueTask<ResultCode> IEncryptsOnSending.WriteAsync(
+        long offset,
+        BufferSegment plain,
+        SectorCipher cipher,
+        CancellationToken cancellation
+    )
+    {
+        Spoil(offset, plain.Length);
+        return ((IEncryptsOnSending)_image).WriteAsync(offset, plain, cipher, cancellation);
     }
 
     /// <inheritdoc/>

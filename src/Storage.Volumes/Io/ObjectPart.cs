@@ -15,8 +15,8 @@ internal sealed partial class ObjectPart
     private readonly Action _onCompleted;
     private ValueTaskAwaiter<OperationResult> _awaiter;
     private VolumeRequest? _request;
-    private IObjectClient? _client;
-    private long _pool;
+    private PartCipher? _cipher;
+    private long _index;
     private string _name = "";
 
     public ObjectPart() => _onCompleted = OnCompletedLater;
@@ -42,22 +42,23 @@ internal sealed partial class ObjectPart
     /// <summary>What a read brought; a reference is held.</summary>
     public BufferSegment Data { get; set; }
 
+    /// <summary>Its encryption or decryption, if its request has a cipher.</summary>
+    public PartCipher Cipher => _cipher ??= new PartCipher();
+
     /// <summary>What a block status query brought; offsets in the object.</summary>
     public List<ObjectExtent> Extents { get; } = [];
 
     /// <summary>Says what it belongs to and where it goes; <see cref="Volume.Send"/> sends it.</summary>
     public void Prepare(
         VolumeRequest request,
-        IObjectClient client,
-        long pool,
+        long index,
         string name,
         OperationContext context,
         CancellationToken cancellation
     )
     {
         _request = request;
-        _client = client;
-        _pool = pool;
+        _index = index;
         _name = name;
         Cancellation = cancellation;
         Context = context;
@@ -67,9 +68,12 @@ internal sealed partial class ObjectPart
     public void Send(OperationContext context)
     {
         Context = context;
-        _parent = _request!.Volume.ParentAt(Offset);
+        Volume volume = _request!.Volume;
+        _parent = volume.ParentAt(Offset);
+        IDataWork? work = _cipher is { IsPlanned: true } ? _cipher : null;
+        var request = new ObjectRequest(volume.Info.PoolId, _name, Operation, context, work);
 #pragma warning disable CA2012 // the awaiter is used once, in OnCompleted
-        _awaiter = _client!.ExecuteAsync(_pool, _name, Operation, context, Cancellation).GetAwaiter();
+        _awaiter = volume.Route.ExecuteAsync(_index, in request, Cancellation).GetAwaiter();
 #pragma warning restore CA2012
         if (_awaiter.IsCompleted)
         {
@@ -92,7 +96,7 @@ internal sealed partial class ObjectPart
         IsAnswered = false;
         ClearParent();
         _request = null;
-        _client = null;
+        _cipher?.Clear();
         Cancellation = default;
         Context = default;
     }
@@ -116,6 +120,7 @@ internal sealed partial class ObjectPart
 
     private void OnCompleted()
     {
+        _request!.Volume.Route.End(_index);
         ResultCode result = ResultCode.Ok;
         Exception? failure = null;
         try

@@ -13,7 +13,7 @@ namespace Storage.Block;
 /// result codes: Ok, or NoSpace, IoError, Blocklisted, …; Invalid for a range outside of the volume. To be used on the
 /// client's loop only.
 /// </summary>
-public sealed partial class Volume : IVolume
+public sealed partial class Volume : IVolume, IEncryptsOnSending
 {
     private const int PooledRequests = 256;
     private const int CachedNames = 1024;
@@ -66,6 +66,9 @@ public sealed partial class Volume : IVolume
         }
 
         _client = SecondPlaceClient.Behind(client); // data has no second place
+
+        // No fence would reach a helper's write that rests on no lock.
+        Route = new DataRoute(_client, exclusive is null && info.Snapshot is null ? null : store?.Relay, info.Id);
         _store = store;
         Failures = new VolumeFailures(this, store);
         _stale = new WaitingParts(this, LearnSnapshotsAsync);
@@ -123,10 +126,10 @@ public sealed partial class Volume : IVolume
     [Experimental(NoPromise.Id)]
     public Action? HeaderRead { get; set; }
 
-    /// <summary>Names another client for a read of a data object, or null for the volume's own. Such a read never
-    /// overtakes an earlier write to its range, but a later write may overtake it.</summary>
-    [Experimental(NoPromise.Id)]
-    public Func<IObjectClient?>? ReadClient { get; set; }
+    /// <summary>The way to its data objects.</summary>
+    internal DataRoute Route { get; }
+
+    bool IEncryptsOnSending.HasHelpers => Route.HasHelpers;
 
     /// <summary>A snapshot of several volumes is being taken: nothing is written until it is.</summary>
     internal bool IsGathering { get; private set; }
@@ -249,13 +252,19 @@ public sealed partial class Volume : IVolume
         while (true)
         {
             SnapshotContext? used = ContextOf(withSnapshots: IsReadOnly);
-            OperationResult result = await _client.ExecuteAsync(
-                Info.PoolId,
-                Info.DataObject(offset >> Info.ObjectOrder),
-                operation,
-                new OperationContext(used, Info.Snapshot?.Id) { Use = DataUsage.Background },
-                cancellation
-            );
+            var context = new OperationContext(used, Info.Snapshot?.Id) { Use = DataUsage.Background };
+            long index = offset >> Info.ObjectOrder;
+            var request = new ObjectRequest(Info.PoolId, Info.DataObject(index), operation, context);
+            OperationResult result;
+            try
+            {
+                result = await Route.ExecuteAsync(index, in request, cancellation);
+            }
+            finally
+            {
+                Route.End(index);
+            }
+
             if (result.Result != ResultCode.StaleSnapshots)
             {
                 return result;
@@ -282,6 +291,13 @@ public sealed partial class Volume : IVolume
     /// <inheritdoc/>
     ValueTask<ResultCode> IVolume.WriteFromReserveAsync(long offset, BufferSegment data) =>
         Start(RequestKind.Write, offset, data.Length, data, null, null, default, usesReserve: true);
+
+    ValueTask<ResultCode> IEncryptsOnSending.WriteAsync(
+        long offset,
+        BufferSegment plain,
+        SectorCipher cipher,
+        CancellationToken cancellation
+    ) => Start(RequestKind.Write, offset, plain.Length, plain, null, null, cancellation, cipher: cipher);
 
     /// <summary>Makes a range read as zeroes.</summary>
     /// <param name="offset">First byte.</param>
@@ -668,10 +684,7 @@ public sealed partial class Volume : IVolume
 
         part.Prepare(
             request,
-            request.Kind == RequestKind.Read && ReadClient?.Invoke() is { } other && !MayBeWritten(part)
-                ? other
-                : _client,
-            Info.PoolId,
+            index,
             cached.Name!,
             new OperationContext(null, Info.Snapshot?.Id, evenIfFull, request.IsWrite ? Owner : 0)
             {
@@ -696,27 +709,6 @@ public sealed partial class Volume : IVolume
         }
     }
 
-    // Only the volume's own client keeps a read behind a write that is under way. A cache may have acknowledged that
-    // write already. Among many writes the search would cost more than another client saves.
-    private bool MayBeWritten(ObjectPart part)
-    {
-        const int MostSearched = 64;
-        if (_writes.Count > MostSearched)
-        {
-            return true;
-        }
-
-        for (VolumeRequest? write = _writes.First; write is not null; write = write.Next)
-        {
-            if (write.Offset < part.Offset + part.Length && part.Offset < write.End)
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
-
     private static PageBuffer MakeZeroes()
     {
         PageBuffer buffer = new BufferPool().Rent(256 << 10);
@@ -737,7 +729,8 @@ public sealed partial class Volume : IVolume
         int mostExtents = 0,
         ulong since = 0,
         DataUsage? use = null,
-        bool usesReserve = false
+        bool usesReserve = false,
+        SectorCipher? cipher = null
     )
     {
         if (offset < 0 || length < 0 || offset > Info.Size || length > Info.Size - offset)
@@ -765,6 +758,7 @@ public sealed partial class Volume : IVolume
         request.Prepare(kind, offset, length, data, read, extents, cancellation);
         request.Use = use ?? _uses.Of(kind, offset, length);
         request.UsesReserve = usesReserve;
+        request.UseCipher(cipher ?? read?.Cipher);
         if (kind == RequestKind.Extents)
         {
             return StartExtents(request, length, mostExtents, since);

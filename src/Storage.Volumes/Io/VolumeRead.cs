@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Storage.Reactor;
+using Storage.Volumes;
 
 namespace Storage.Block;
 
@@ -11,6 +12,10 @@ public sealed class VolumeRead
 
     /// <summary>The pieces, in order; together they have the length asked for.</summary>
     public ReadOnlySpan<VolumePiece> Pieces => CollectionsMarshal.AsSpan(_pieces);
+
+    /// <summary>Lets helpers decrypt the whole sectors that they read for it; see
+    /// <see cref="VolumePiece.IsDecrypted"/>. Null if the stored bytes are wanted.</summary>
+    internal SectorCipher? Cipher { get; init; }
 
     /// <summary>Copies everything to memory.</summary>
     /// <param name="destination">At least as long as what was asked for.</param>
@@ -68,6 +73,10 @@ public sealed class VolumeRead
     /// <summary>Adds a piece; takes over the reference that the caller holds on its buffer.</summary>
     internal void Add(BufferSegment data, int length) => _pieces.Add(new VolumePiece(data, length));
 
+    /// <summary>The same for a piece that was decrypted with <see cref="Cipher"/>.</summary>
+    internal void AddDecrypted(BufferSegment data, int length) =>
+        _pieces.Add(new VolumePiece(data, length) { IsDecrypted = true });
+
     /// <summary>Adds a part of what another read returned, which keeps it as well.</summary>
     /// <param name="other">The other read.</param>
     /// <param name="offset">First byte in it.</param>
@@ -111,7 +120,11 @@ public sealed class VolumeRead
 /// <summary>A piece of what was read.</summary>
 /// <param name="Data">Bytes from a buffer; may be empty. What is missing up to the length is zeroes.</param>
 /// <param name="Length">Bytes in the volume.</param>
-public readonly record struct VolumePiece(BufferSegment Data, int Length);
+public readonly record struct VolumePiece(BufferSegment Data, int Length)
+{
+    /// <summary>Whether it was decrypted with the <see cref="VolumeRead.Cipher"/> of its read.</summary>
+    internal bool IsDecrypted { get; init; }
+}
 
 /// <summary>A range of a volume of one kind.</summary>
 /// <param name="Offset">First byte.</param>

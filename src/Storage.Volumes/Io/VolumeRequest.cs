@@ -46,6 +46,7 @@ internal sealed partial class VolumeRequest(Volume volume) : IValueTaskSource<Re
     private ResultCode _result;
     private Exception? _failure;
     private CancellationToken _cancellation;
+    private SectorCipher? _cipher;
 
     public RequestKind Kind { get; private set; }
 
@@ -104,6 +105,13 @@ internal sealed partial class VolumeRequest(Volume volume) : IValueTaskSource<Re
         _needsMap =
             Kind is RequestKind.Zero or RequestKind.Discard && length >> volume.Info.ObjectOrder > MostPartsUnderWay;
         Invariant.Holds(_outstanding == 0 && _ordered.Count == 0);
+    }
+
+    /// <summary>Has the data of a write encrypted, or lets helpers decrypt that of a read; null for neither.</summary>
+    public void UseCipher(SectorCipher? cipher)
+    {
+        _cipher = cipher;
+        cipher?.Retain();
     }
 
     /// <summary>Starts to find out what was asked about block status.</summary>
@@ -284,12 +292,18 @@ internal sealed partial class VolumeRequest(Volume volume) : IValueTaskSource<Re
         {
             case RequestKind.Read:
                 part.Operation.Add(OperationCode.Read, within, part.Length);
+                if (_cipher is not null)
+                {
+                    part.Cipher.PlanRead(_cipher, part.Offset);
+                }
+
                 break;
             case RequestKind.Write:
+                BufferSegment data = Data.Slice((int)(part.Offset - Offset), part.Length);
                 part.Operation.AddData(
                     OperationCode.Write,
                     within,
-                    Data.Slice((int)(part.Offset - Offset), part.Length)
+                    _cipher is null ? data : part.Cipher.PlanWrite(_cipher, part.Offset, data)
                 );
                 break;
             case RequestKind.ZeroAllocated:
@@ -325,6 +339,8 @@ internal sealed partial class VolumeRequest(Volume volume) : IValueTaskSource<Re
     private void Finish()
     {
         Collect();
+        _cipher?.Release();
+        _cipher = null;
         Data.Buffer?.Release();
         Data = default;
         Read = null;
@@ -368,6 +384,10 @@ internal sealed partial class VolumeRequest(Volume volume) : IValueTaskSource<Re
             if (good && part.Composed is { } composed)
             {
                 Read!.TakeOver(composed);
+            }
+            else if (good && _cipher is not null && part.Cipher.TakeDecrypted() is { IsEmpty: false } plain)
+            {
+                Read!.AddDecrypted(plain, part.Length);
             }
             else if (good)
             {

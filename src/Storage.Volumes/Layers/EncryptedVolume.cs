@@ -19,13 +19,12 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     internal const int NumberedBytes = 512;
 
     private const int ZeroesAtOnce = 16;
-    private const int CipherBlock = 16;
 
     private readonly IVolume _below;
     private readonly LockPins? _pins;
-    private readonly XtsCipher _cipher;
+    private readonly IEncryptsOnSending? _helped; // the volume below, if other loops may send its writes
+    private readonly SectorCipher _cipher;
     private readonly long _dataOffset;
-    private readonly ulong _firstNumber;
     private readonly int _sector;
     private readonly Stack<VolumeRead> _reads = new();
 
@@ -34,6 +33,7 @@ public sealed class EncryptedVolume : IVolume, IDisposable
 
     // Changes that reach the volume below in several steps, so that a flush there does not wait for all of them.
     private readonly List<Task> _inSteps = [];
+    private bool _isDisposed;
 
     /// <summary>Creates the layer.</summary>
     /// <param name="below">The volume that holds the container.</param>
@@ -44,20 +44,14 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     {
         _pins = exclusive?.Pins;
         _below = below;
-        _cipher = new XtsCipher(key);
+        _helped = below is IEncryptsOnSending { HasHelpers: true } helped ? helped : null;
+        _cipher = new SectorCipher(header, new XtsCipher(key));
         _dataOffset = header.DataOffset;
-        _firstNumber = header.FirstNumber;
         _sector = header.SectorSize;
     }
 
     private EncryptedVolume(IVolume below, EncryptedVolume keyed) =>
-        (_below, _cipher, _dataOffset, _firstNumber, _sector) = (
-            below,
-            keyed._cipher,
-            keyed._dataOffset,
-            keyed._firstNumber,
-            keyed._sector
-        );
+        (_below, _cipher, _dataOffset, _sector) = (below, keyed._cipher, keyed._dataOffset, keyed._sector);
 
     /// <inheritdoc/>
     public VolumeInfo Info => _below.Info;
@@ -90,7 +84,7 @@ public sealed class EncryptedVolume : IVolume, IDisposable
 
         long first = Down(offset),
             end = Up(offset + length);
-        VolumeRead stored = _reads.TryPop(out VolumeRead? pooled) ? pooled : new VolumeRead();
+        VolumeRead stored = _reads.TryPop(out VolumeRead? pooled) ? pooled : new VolumeRead { Cipher = _cipher };
         ResultCode result = await _below.ReadAsync(_dataOffset + first, (int)(end - first), stored, cancellation);
         if (result == ResultCode.Ok)
         {
@@ -273,8 +267,15 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     /// <inheritdoc/>
     public ValueTask<ResultCode> FlushAsync() => _inSteps.Count == 0 ? _below.FlushAsync() : FlushLaterAsync();
 
-    /// <summary>Forgets the key; no request is under way.</summary>
-    public void Dispose() => _cipher.Dispose();
+    /// <summary>Forgets the key, as soon as the volume below has no request that needs it.</summary>
+    public void Dispose()
+    {
+        if (!_isDisposed)
+        {
+            _isDisposed = true;
+            _cipher.Release();
+        }
+    }
 
     private async ValueTask<ResultCode> TrackAsync(ValueTask<ResultCode> change)
     {
@@ -313,47 +314,21 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     private bool IsWithin(long offset, long length) =>
         offset >= 0 && length >= 0 && offset <= Size && length <= Size - offset;
 
-    private ulong NumberOf(long offset) => _firstNumber + (ulong)(offset / NumberedBytes);
-
     // Adds the part of a piece that was asked for.
     private void Add(VolumePiece piece, long at, long from, long to, VolumeRead into)
     {
         Invariant.Holds(at == Down(at) && piece.Length % _sector == 0);
         int skipped = (int)Math.Max(0, from - at),
-            length = (int)Math.Min(piece.Length, to - at) - skipped,
-            stored = (int)Up(piece.Data.Length);
-        if (stored <= skipped)
+            length = (int)Math.Min(piece.Length, to - at) - skipped;
+        if (piece.IsDecrypted)
         {
-            into.Add(default, length);
+            into.AddShared(piece.Data, skipped, length);
             return;
         }
 
-        PageBuffer plain = BufferPool.Shared.Rent(stored);
-        ReadOnlySpan<byte> source = piece.Data.Span;
-        for (int sector = 0; sector < stored; sector += _sector)
-        {
-            Span<byte> target = plain.Span.Slice(sector, _sector);
-            ReadOnlySpan<byte> data = source[sector..Math.Min(sector + _sector, source.Length)];
-            if (!data[Math.Min(data.Length, _sector - CipherBlock)..].ContainsAnyExcept((byte)0))
-            {
-                // No encrypted sector ends in a block of zeroes. This is a hole, or a sector that was cut in two when
-                // an older release shrank the volume.
-                target.Clear();
-            }
-            else if (data.Length == _sector)
-            {
-                _cipher.Decrypt(NumberOf(at + sector), data, target);
-            }
-            else
-            {
-                // The volume ends here, or the object does with zeroes that were not stored.
-                data.CopyTo(target);
-                target[data.Length..].Clear();
-                _cipher.Decrypt(NumberOf(at + sector), target, target);
-            }
-        }
-
-        into.Add(plain.Slice(skipped, Math.Min(stored - skipped, length)), length);
+        BufferSegment plain = _cipher.Decrypt(_dataOffset + at, piece.Data.Span);
+        into.AddShared(plain, skipped, length);
+        plain.Buffer?.Release();
     }
 
     private ValueTask<ResultCode> WriteWhole(
@@ -363,13 +338,13 @@ public sealed class EncryptedVolume : IVolume, IDisposable
         bool usesReserve = false
     )
     {
-        PageBuffer secret = BufferPool.Shared.Rent(data.Length);
-        ReadOnlySpan<byte> source = data.Span;
-        for (int at = 0; at < source.Length; at += _sector)
+        if (_helped is not null && !usesReserve)
         {
-            _cipher.Encrypt(NumberOf(offset + at), source.Slice(at, _sector), secret.Span[at..]);
+            return _helped.WriteAsync(_dataOffset + offset, data, _cipher, cancellation);
         }
 
+        PageBuffer secret = BufferPool.Shared.Rent(data.Length);
+        _cipher.Encrypt(_dataOffset + offset, data.Span, secret.Span);
         BufferSegment stored = secret.Slice(0, data.Length);
         ValueTask<ResultCode> write = usesReserve
             ? _below.WriteFromReserveAsync(_dataOffset + offset, stored)
@@ -407,7 +382,7 @@ public sealed class EncryptedVolume : IVolume, IDisposable
 
             read.CopyTo(whole.Span);
             data.Span.CopyTo(whole.Span[(int)(offset - sector)..]);
-            _cipher.Encrypt(NumberOf(sector), whole.Span[.._sector], whole.Span);
+            _cipher.Encrypt(_dataOffset + sector, whole.Span[.._sector], whole.Span);
             return await _below.WriteAsync(_dataOffset + sector, whole.Slice(0, _sector), cancellation);
         }
         finally

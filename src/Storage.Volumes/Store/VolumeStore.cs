@@ -44,6 +44,15 @@ public sealed class VolumeStore
     [Experimental(NoPromise.Id)]
     public IObjectClient Client => _client;
 
+    /// <summary>The client that it was given, which data objects need nothing in front of.</summary>
+    [Experimental(NoPromise.Id)]
+    public IObjectClient DataClient => _client.Inner;
+
+    /// <summary>Lets other loops carry out operations on the data of the snapshots, and of the volumes with a lock,
+    /// that are opened from now on. Its own client is <see cref="DataClient"/>. Null if there is one loop.</summary>
+    [Experimental(NoPromise.Id)]
+    public ObjectRelay? Relay { get; set; }
+
     /// <summary>The pace of exclusive locks.</summary>
     public VolumeLockTimes LockTimes { get; init; } = new();
 

@@ -3,7 +3,6 @@ using System.Net;
 using Storage.Block;
 using Storage.Gateway;
 using Storage.Messaging;
-using Storage.Tests.Kit.Client;
 using Storage.Tests.Kit.Gateway;
 using Storage.Volumes;
 using Xunit;
@@ -245,43 +244,40 @@ public sealed class SeveralLoopsTests : IDisposable
     }
 
     [Fact]
-    public void OtherLoopsFetchReadsOfABusyOneAndSeeEachAcknowledgedWrite()
+    public void OtherLoopsCarryOutReadsAndWritesOfABusyOneUnlessItsGuestWaitsForEachAnswer()
     {
+        const int Depth = 8;
         Start(world: new LoopsWorld(busyShare: 0));
         NbdPeer guest = Open("a");
+
+        // A volume whose operations are answered at once never has several under way.
+        _world.Client.Gate = (_, _, _) => Task.Delay(1);
         int version = 0;
         Until(() =>
         {
-            Store(guest, ++version);
-            Assert.Equal(Pattern(4096, version), Load(guest));
-            return _world.Metric("storage_gateway_helped_reads_total")[0] >= 20;
+            byte[] data = Pattern(4096, ++version);
+            ulong[] places = [.. Enumerable.Range(0, Depth).Select(i => (ulong)i << 22)];
+            guest.Send([.. places.SelectMany(at => NbdPeer.Request(Write, 0, at, 4096, payload: data))]);
+            Assert.All(places, _ => Assert.Equal(0U, guest.Answer().Error));
+            guest.Send([.. places.SelectMany(at => NbdPeer.Request(Read, 0, at, 4096))]);
+            Assert.All(places, _ => Assert.Equal(data, guest.Answer().Data[sizeof(ulong)..]));
+            return _world.Metric("storage_gateway_helped_reads_total")[0] >= 20
+                && _world.Metric("storage_gateway_helped_writes_total")[0] >= 20;
         });
-    }
 
-    [Fact]
-    public void AReadBehindAWriteToItsRangeStaysWithTheVolumesOwnClient()
-    {
-        Start();
-        var helper = new MemoryObjectClient();
-        _world.Run(async () =>
+        StoreOneByOne();
+        double[] helped = _world.Metric("storage_gateway_helped_writes_total");
+        StoreOneByOne();
+        Assert.Equal(helped, _world.Metric("storage_gateway_helped_writes_total"));
+
+        void StoreOneByOne()
         {
-            Volume volume = await _world.Store.OpenAsync(VolumeName.Parse("a"));
-            volume.ReadClient = () => helper;
-            var held = new TaskCompletionSource();
-            _world.Client.Gate = (_, _, operation) => operation.IsWrite ? held.Task : Task.CompletedTask;
-            Task write = volume.ZeroAsync(4096, 4096, keepAllocated: true).AsTask();
-            foreach ((int offset, int helped) in new[] { (0, 1), (1, 1), (4096, 1), (8191, 1), (8192, 2) })
+            for (ulong i = 0; i < 16; i++)
             {
-                await volume.ReadAsync(offset, new byte[4096]);
-                Assert.Equal(helped, helper.Operations);
+                guest.Send(NbdPeer.Request(Write, 0, i << 22, 4096, payload: Pattern(4096, 1)));
+                Assert.Equal(0U, guest.Answer().Error);
             }
-
-            held.SetResult();
-            await write;
-            await volume.ReadAsync(4096, new byte[4096]);
-            Assert.Equal(3, helper.Operations);
-            return true;
-        });
+        }
     }
 
     private static void Store(NbdPeer guest, int seed)
