@@ -15,6 +15,7 @@ internal abstract class SimulatedNode
     private readonly EntityKind _kind;
     private readonly ulong _id;
     private readonly List<MemoryTransport> _transports = [];
+    private readonly List<NodeLoop> _furtherLoops = [];
 
     protected SimulatedNode(SimulatedCluster cluster, EntityKind kind, ulong id, string name, string host)
     {
@@ -86,6 +87,8 @@ internal abstract class SimulatedNode
         Cluster.Crashes++;
         Note(power ? "loses power" : "dies");
         Loop!.Kill();
+        _furtherLoops.ForEach(loop => loop.Kill());
+        _furtherLoops.Clear();
         _transports.ForEach(transport => Cluster.Network.Crash(transport, power));
         _transports.Clear();
         OnDead();
@@ -120,6 +123,7 @@ internal abstract class SimulatedNode
         {
             Note("stands still");
             Loop!.Pause();
+            _furtherLoops.ForEach(loop => loop.Pause());
         }
     }
 
@@ -128,8 +132,20 @@ internal abstract class SimulatedNode
         if (IsPaused)
         {
             Note("goes on");
-            Loop!.Resume();
+            Array.ForEach([Loop!, .. _furtherLoops], loop => loop.Resume());
         }
+    }
+
+    /// <summary>Starts one more thread of the present life, with a client under an id of its own.</summary>
+    public (NodeLoop Loop, ObjectClient Client) StartFurtherLoop()
+    {
+        var loop = new NodeLoop(Cluster.Loop, Cluster.Trace, $"{Name}/{_furtherLoops.Count + 1}", Clock);
+        _furtherLoops.Add(loop);
+        ulong id = (ulong)Cluster.NextRandom().NextInt64(1, long.MaxValue);
+        var transport = new NodeTransport(loop, CreateTransport(EntityKind.Client, id, null).Inner);
+        ObjectClient? client = null;
+        loop.Run(_ => client = new ObjectClient(loop, transport, ClientOptionsFor(id), Cluster.NextRandom()), null);
+        return (loop, client!);
     }
 
     /// <summary>The settings of a client. Unless the cluster is stretched, it takes the host of one of the OSDs for its

@@ -36,6 +36,13 @@ internal sealed record CellWrite(GuestConnection? By, long Value, long Began, in
 
     /// <summary>When it was known to be on the disks.</summary>
     public long Stored { get; set; } = DiskModel.Never;
+
+    /// <summary>When its guest was told that it was cancelled. It may have taken effect before, but not after.
+    /// </summary>
+    public long Cancelled { get; set; } = DiskModel.Never;
+
+    /// <summary>A write that was issued while this one was under way, and has to take effect after it.</summary>
+    public CellWrite? Next { get; set; }
 }
 
 /// <summary>
@@ -51,6 +58,7 @@ internal sealed class DiskModel
     private readonly Dictionary<int, List<CellWrite>> _cells = [];
     private readonly List<GuestConnection> _connections = [];
     private readonly HashSet<GuestConnection> _afterChange = []; // opened between a change's effect and its answer
+    private readonly Dictionary<ulong, long> _fencedAt = [];
     private long _now;
     private long _settledAt; // since when the attachments are as the model has them; Never during a change
     private long _cacheEraAt;
@@ -131,6 +139,16 @@ internal sealed class DiskModel
         }
     }
 
+    /// <summary>The monitors have fenced these owners. Their writes cannot replace one that begins from now on.
+    /// </summary>
+    public void NoteFences(IEnumerable<ulong> owners)
+    {
+        foreach (ulong owner in owners)
+        {
+            _fencedAt.TryAdd(owner, _now);
+        }
+    }
+
     public CellWrite BeginWrite(GuestConnection by, int cell, bool isDiscard)
     {
         long now = Tick();
@@ -190,6 +208,23 @@ internal sealed class DiskModel
             );
         }
 
+        if (
+            !sources.Contains(newest)
+            && sources.All(source => _fencedAt.GetValueOrDefault(source.By?.LockOwner ?? 0, Never) < newest.Began)
+        )
+        {
+            throw new SimulationFailedException(
+                $"{by} reads {value} in cell {cell}, whose writer was fenced before {newest.By} wrote {newest.Value}"
+            );
+        }
+
+        if (sources.All(source => source.Next is { } next && CertainSince(next) < began))
+        {
+            throw new SimulationFailedException(
+                $"{by} reads {value} in cell {cell}, which was issued before {sources[0].Next!.Value} and came after it"
+            );
+        }
+
         if (sources is [{ } only])
         {
             only.Stored = Math.Min(only.Stored, Tick());
@@ -200,7 +235,7 @@ internal sealed class DiskModel
 
     // If the write takes effect at all, it has done so by then.
     private static long EndOf(CellWrite write) =>
-        Math.Min(Math.Min(write.Acknowledged, write.Stored), write.By?.CutOffAt ?? 0);
+        Math.Min(Math.Min(write.Acknowledged, write.Stored), Math.Min(write.Cancelled, write.By?.CutOffAt ?? 0));
 
     private long CertainSince(CellWrite write) =>
         write.CacheEra == _cacheEra && _cacheEra % 2 == 0 && !FencedOwners.Contains(write.By?.LockOwner ?? 0)

@@ -26,6 +26,8 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
     /// the others.</summary>
     public const int CellsInFirstObject = 10;
 
+    private const int CellsInSector = 4;
+
     private readonly BufferPool _buffers = new(idleBudget: 0);
 
     /// <summary>The names of the nodes.</summary>
@@ -107,6 +109,7 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
                     1 => ScanAsync(session, guest),
                     2 => WriteAsync(session, guest, cell, zeroes: true),
                     < 6 => ReadAsync(session, guest, cell),
+                    < 10 when node.Cluster.Scenario.HelperLoops > 0 => BurstAsync(session, guest),
                     _ => WriteAsync(session, guest, cell, zeroes: false),
                 }
             );
@@ -154,6 +157,100 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
         {
             model.Acknowledged(write, isDurable: !session.HasUnflushedWrites);
             Coverage.Count(session.HasUnflushedWrites ? "core.written_to_cache" : "core.written");
+        }
+
+        return Succeeded(result, guest);
+    }
+
+    // The guest writes whole sectors on one or both sides of the first object's end, several times without waiting.
+    // Sometimes it gives these writes up. Then it reads what has remained.
+    private async Task<bool> BurstAsync(VolumeSession session, GuestConnection guest)
+    {
+        int first = CellsInFirstObject - (Draws.Next(2) * CellsInSector);
+        int count = first < CellsInFirstObject && Draws.Next(2) == 0 ? 2 * CellsInSector : CellsInSector;
+        VolumeInfo header = session.Info;
+        model.NoteFences(node.Cluster.FencedOwners.Keys);
+        using var patience = new CancellationTokenSource();
+        var writes = new List<(CellWrite[] Cells, Task<bool> Works)>();
+        for (int left = Draws.Next(2, 5); left > 0; left--)
+        {
+            CellWrite[] cells = Begin();
+            writes.Add((cells, WriteSectorsAsync(session, guest, first, cells, patience.Token)));
+        }
+
+        ILoopTimer? givingUp =
+            Draws.Next(3) == 0
+                ? Loop.Schedule(TimeSpan.FromMicroseconds(Draws.Next(300)), _ => patience.Cancel(), null)
+                : null;
+        MaybeStandStill(oneIn: 5, mostSeconds: 5); // long enough for another gateway to take the lock and write
+        bool works = (await Task.WhenAll(writes.Select(write => write.Works))).All(done => done);
+        givingUp?.Cancel();
+
+        // A write that is refused for its old list of snapshots is sent again, behind those that have followed it.
+        if (ReferenceEquals(header, session.Info))
+        {
+            Coverage.Count("loops.burst_in_order");
+            for (int i = 1; i < writes.Count; i++)
+            {
+                foreach ((CellWrite earlier, CellWrite later) in writes[i - 1].Cells.Zip(writes[i].Cells))
+                {
+                    earlier.Next = later;
+                }
+            }
+        }
+
+        // A cancelled write must not come after this one, whichever loop has it.
+        if (works && writes.Exists(write => write.Cells[0].Cancelled != DiskModel.Never))
+        {
+            works = await WriteSectorsAsync(session, guest, first, Begin(), CancellationToken.None);
+        }
+
+        return works
+            && (await Task.WhenAll(Enumerable.Range(first, count).Select(cell => ReadAsync(session, guest, cell)))).All(
+                done => done
+            );
+
+        CellWrite[] Begin() => [.. Enumerable.Range(first, count).Select(cell => model.BeginWrite(guest, cell, false))];
+    }
+
+    private async Task<bool> WriteSectorsAsync(
+        VolumeSession session,
+        GuestConnection guest,
+        int first,
+        CellWrite[] cells,
+        CancellationToken cancellation
+    )
+    {
+        PageBuffer buffer = _buffers.Rent(cells.Length * CellBytes);
+        for (int i = 0; i < cells.Length; i++)
+        {
+            MemoryMarshal.Cast<byte, long>(buffer.Span.Slice(i * CellBytes, CellBytes)).Fill(cells[i].Value);
+        }
+
+        ResultCode result;
+        try
+        {
+            result = await session.WriteAsync(OffsetOf(first), buffer.Slice(0, cells.Length * CellBytes), cancellation);
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            Trace(guest, $"has cancelled {cells[0].Value} and up, from cell {first} on");
+            Array.ForEach(cells, cell => cell.Cancelled = model.Tick());
+            return true;
+        }
+        finally
+        {
+            buffer.Release();
+            if (cancellation.IsCancellationRequested)
+            {
+                Coverage.Count("loops.write_cancelled");
+            }
+        }
+
+        Trace(guest, $"writes {cells[0].Value} and up, from cell {first} on: {result}");
+        if (result == ResultCode.Ok)
+        {
+            Array.ForEach(cells, cell => model.Acknowledged(cell, isDurable: !session.HasUnflushedWrites));
         }
 
         return Succeeded(result, guest);
@@ -211,12 +308,16 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
     }
 
     // The worst moment for a forced detach: the gateway has a write in its hands, and learns nothing.
-    private void MaybeStandStill()
+    private void MaybeStandStill(int oneIn = 20, double mostSeconds = 2)
     {
-        if (Draws.Next(20) == 0 && node.Cluster.Scenario.FaultInterval > TimeSpan.Zero)
+        if (Draws.Next(oneIn) == 0 && node.Cluster.Scenario.FaultInterval > TimeSpan.Zero)
         {
             node.Pause();
-            node.Cluster.Loop.Schedule(TimeSpan.FromSeconds(Draws.NextDouble() * 2), _ => node.Resume(), null);
+            node.Cluster.Loop.Schedule(
+                TimeSpan.FromSeconds(Draws.NextDouble() * mostSeconds),
+                _ => node.Resume(),
+                null
+            );
         }
     }
 

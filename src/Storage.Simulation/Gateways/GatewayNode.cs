@@ -52,7 +52,7 @@ internal sealed class GatewayNode(SimulatedCluster cluster, int number, DiskMode
     /// <summary>A core for one life of a process.</summary>
     public static GatewayCore NewCore(SimulatedNode node, DiskModel model) =>
         new(
-            NewStore(node, model),
+            HelperLoops.AddTo(NewStore(node, model), node),
             new GatewayOptions(node.Name) { Keys = new TinyContainer(), Cpu = CpuWorker.Inline }
         );
 

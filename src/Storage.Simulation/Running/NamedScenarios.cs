@@ -351,6 +351,22 @@ internal static class NamedScenarios
         GatewayScenarios.ReadOnly,
         TargetScenario.Mix,
         ShareScenario.Mix,
+        GatewayScenarios.Gateways with
+        {
+            Name = "loops",
+            Duration = TimeSpan.FromSeconds(12),
+            HelperLoops = 2,
+        },
+        TargetScenario.Mix with
+        {
+            Name = "target-loops",
+            HelperLoops = 2,
+        },
+        ShareScenario.Mix with
+        {
+            Name = "share-loops",
+            HelperLoops = 2,
+        },
         LinkScenario.Mix,
         LinkScenario.Upkeep,
         new Scenario

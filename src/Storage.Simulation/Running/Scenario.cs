@@ -215,6 +215,10 @@ public sealed record Scenario
     /// Only without upgrades: attachments need the newest formats.</summary>
     public int BlockGateways { get; init; }
 
+    /// <summary>The further loops of each of the <see cref="BlockGateways"/>, up to 16, which carry out a part of its
+    /// operations.</summary>
+    public int HelperLoops { get; init; }
+
     /// <summary>Multipath hosts, up to 16. With any, the <see cref="BlockGateways"/> serve their volume as a target to
     /// these, and have no other guests.</summary>
     public int TargetHosts { get; init; }
@@ -328,6 +332,7 @@ public sealed record Scenario
             || S3Gateways < 0
             || ReportingGateways < 0
             || BlockGateways < (TargetHosts + ShareClients > 0 ? 1 : 0)
+            || HelperLoops is < 0 or > 16
             || ShareClients is < 0 or > 16
             || TargetHosts is < 0 or > 16
             || BackfillBatchObjects < 1
@@ -455,6 +460,7 @@ public sealed record Scenario
             ("mirrors", Mirrors),
             ("s3_gateways", S3Gateways),
             ("block_gateways", BlockGateways),
+            ("helper_loops", HelperLoops),
             ("target_hosts", TargetHosts),
             ("share_clients", ShareClients),
             ("reporting_gateways", ReportingGateways),
@@ -522,6 +528,7 @@ public sealed record Scenario
             "cloners" => this with { Cloners = (int)number },
             "s3_gateways" => this with { S3Gateways = (int)number },
             "block_gateways" => this with { BlockGateways = (int)number },
+            "helper_loops" => this with { HelperLoops = (int)number },
             "target_hosts" => this with { TargetHosts = (int)number },
             "share_clients" => this with { ShareClients = (int)number },
             "reporting_gateways" => this with { ReportingGateways = (int)number },

@@ -78,7 +78,7 @@ internal sealed class TargetNode(
     /// <summary>A core for one life of a process.</summary>
     public static GatewayCore NewCore(SimulatedNode node, GatewayCall? call = null) =>
         new(
-            NewStore(node, call),
+            HelperLoops.AddTo(NewStore(node, call), node),
             new GatewayOptions(node.Name)
             {
                 Address = node.Name,
