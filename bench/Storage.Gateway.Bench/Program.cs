@@ -38,6 +38,7 @@ Load[] loads =
     .. counts.Select(loops => new Load(Writes: false, 4096, Depth: 32, Volumes: loops, loops)),
     .. counts.Select(loops => new Load(Writes: true, 4096, Depth: 32, Volumes: loops, loops)),
     .. counts[..2].Select(loops => new Load(Writes: false, 4096, Depth: 128, Volumes: 1, loops)),
+    .. counts[..2].Select(loops => new Load(Writes: true, 4096, Depth: 128, Volumes: 1, loops)),
     .. counts[..2].Select(loops => new Load(Writes: false, Guest.LongestRequest, Depth: 32, Volumes: 1, loops)),
 ];
 var all = new List<Figures>();

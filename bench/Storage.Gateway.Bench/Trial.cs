@@ -23,7 +23,7 @@ internal static class Trial
 {
     private static readonly TimeSpan s_warming = TimeSpan.FromSeconds(0.3);
 
-    // A busy loop takes this long to find out how many of its reads others should fetch.
+    // A busy loop takes this long to find out how many of its operations others should carry out.
     private static readonly TimeSpan s_findingHelp = TimeSpan.FromSeconds(1.2);
 
     public static async Task<Figures> RunAsync(Load load, TimeSpan length)
