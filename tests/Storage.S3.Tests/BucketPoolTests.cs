@@ -136,8 +136,7 @@ public sealed class BucketPoolTests : IAsyncLifetime
         await _operator.SetPoolAsync(Bucket, "cold", default);
         S3Options options = _world.Options with { ChunkBytes = 1 << 20, MemoryBytes = 16 << 20 };
         var gateway = new S3Gateway(_world.Cluster, options, TimeProvider.System, NullLogger.Instance);
-        Assert.True(gateway.Memory.TryTake(isMemoryShort ? 8 << 20 : 1));
-        Assert.True(gateway.Memory.TryTake(isMemoryShort ? 4 << 20 : 1) && gateway.Memory.TryTake(1));
+        Task crowd = isMemoryShort ? CrowdAsync(gateway.Memory) : Task.CompletedTask;
         var written = new ConcurrentBag<(string Chunk, long Stripe)>();
         var starts = new ConcurrentBag<long>();
         _world.Cluster.Gate = (pool, name, operation) =>
@@ -165,11 +164,24 @@ public sealed class BucketPoolTests : IAsyncLifetime
             }
         );
 
+        await crowd;
         Assert.Equal(written.Count, written.Distinct().Count());
         Assert.Equal(isMemoryShort, starts.Any(start => start > 0));
         int chunk = options.ChunkBytes / stripe * stripe;
         Assert.Equal((content.Length + chunk - 1) / chunk, _world.Cluster.Names(ColdPool).Length);
         await AssertHoldsAsync(Bucket, "large", content);
+    }
+
+    // Takes all memory, and once a request waits behind a long line, lets go as a slow client has to.
+    private static async Task CrowdAsync(Objects.MemoryBudget memory)
+    {
+        await memory.TakeAsync(memory.LargestPiece, default);
+        ValueTask next = memory.TakeAsync(memory.LargestPiece, default);
+        Assert.True(await Task.Run(() => SpinWait.SpinUntil(() => memory.Waiting == 2, TimeSpan.FromSeconds(30))));
+        Assert.False(await memory.WaitAsync(new TaskCompletionSource().Task, since: 0));
+        memory.Give(memory.LargestPiece);
+        await next;
+        memory.Give(memory.LargestPiece);
     }
 
     private async Task AssertHoldsAsync(string bucket, string key, byte[] content)

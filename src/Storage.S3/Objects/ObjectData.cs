@@ -72,8 +72,7 @@ internal sealed record ObjectData(Pool Pool, MemoryBudget Memory, S3Options Opti
     internal ValueTask<long> PoolForAsync(BucketRecord bucket, StorageClass storage, CancellationToken cancellation) =>
         storage.Pool == 0 ? BucketPools.ChooseAsync(Pool, bucket, cancellation) : new(storage.Pool);
 
-    /// <summary>The pieces of chunks that a range of an object consists of, none larger than the memory budget likes at
-    /// that moment.</summary>
+    /// <summary>The pieces of chunks that a range of an object consists of, one for each chunk.</summary>
     /// <param name="bucketId">The bucket.</param>
     /// <param name="segments">The object's segments.</param>
     /// <param name="offset">First byte.</param>
@@ -115,7 +114,7 @@ internal sealed record ObjectData(Pool Pool, MemoryBudget Memory, S3Options Opti
             while (from < to)
             {
                 long within = from % segment.Chunk;
-                int count = Memory.PieceOf(Math.Min(segment.Chunk - within, to - from));
+                int count = (int)Math.Min(segment.Chunk - within, to - from);
                 yield return PlaceOf(bucketId, segment, segment.Size, from, count, cipher);
                 from += count;
             }

@@ -15,13 +15,14 @@ internal interface IByteSink
 }
 
 /// <summary>Reads a range of an object, with a bounded number of chunk reads ahead as long as there is
-/// memory.</summary>
+/// memory to spare.</summary>
 /// <param name="data">Where objects' data lies.</param>
 /// <param name="bucketId">The bucket.</param>
 /// <param name="secret">What encrypted data can be decrypted with; or null.</param>
 internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? secret)
 {
     private readonly MemoryBudget _memory = data.Memory;
+    private readonly ClientPace _pace = new(data.Memory);
 
     // Where in the object the last chunk begins that has got its heat.
     private long _touched = -1;
@@ -63,29 +64,35 @@ internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? sec
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         try
         {
-            foreach (DataPlace place in data.Pieces(bucketId, segments, offset, length, secret))
+            foreach (DataPlace chunk in data.Pieces(bucketId, segments, offset, length, secret))
             {
-                int count = place.Count;
-                long chunkStart = next - place.Start;
-                next += count;
-
-                // Only who holds nothing waits for memory; who reads ahead does without.
-                while (ahead.Count > 0 && (ahead.Count >= data.Options.ChunksInFlight || !_memory.TryTake(count)))
+                long chunkStart = next - chunk.Start;
+                next += chunk.Count;
+                for (int done = 0, count; done < chunk.Count; done += count)
                 {
-                    (int part, bool whole) = await DrainAsync(ahead.Dequeue(), sink, cancellation);
-                    taken += part;
-                    if (!whole)
+                    count = _pace.PieceOf(Math.Min(chunk.Count - done, _memory.LargestPiece));
+
+                    // Only who holds nothing waits for memory; who reads ahead does without.
+                    while (
+                        ahead.Count > 0 && (ahead.Count >= data.Options.ChunksInFlight || !_memory.TryTakeSpare(count))
+                    )
                     {
-                        return taken;
+                        (int part, bool whole) = await DrainAsync(ahead.Dequeue(), sink, cancellation);
+                        taken += part;
+                        if (!whole)
+                        {
+                            return taken;
+                        }
                     }
-                }
 
-                if (ahead.Count == 0)
-                {
-                    await _memory.TakeAsync(count, cancellation);
-                }
+                    if (ahead.Count == 0)
+                    {
+                        count = await _memory.TakeAsync(count, Math.Min(count, MemoryBudget.SmallPiece), cancellation);
+                    }
 
-                ahead.Enqueue((data.ReadAsync(TouchOnce(place, chunkStart), stop.Token), count));
+                    DataPlace place = chunk with { Start = chunk.Start + done, Count = count };
+                    ahead.Enqueue((data.ReadAsync(TouchOnce(place, chunkStart), stop.Token), count));
+                }
             }
 
             while (ahead.Count > 0)
@@ -119,8 +126,7 @@ internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? sec
         }
     }
 
-    // While memory is short or the client slow, a chunk is read in many pieces, and some of them twice. That is still
-    // one use of it.
+    // For a slow client a chunk is read in many pieces, and some of them twice. That is still one use of it.
     private DataPlace TouchOnce(DataPlace place, long chunkStart)
     {
         if (chunkStart <= _touched)
@@ -141,7 +147,9 @@ internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? sec
         try
         {
             using DataPiece result = await piece.Read;
+            long since = _memory.Now;
             int taken = await sink.TakeAsync(result.Bytes.Memory, cancellation);
+            _pace.OnPiece(since, isWhole: taken == piece.Count);
             return (taken, taken == piece.Count);
         }
         finally

@@ -174,6 +174,7 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
 
         public async ValueTask<int> TakeAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellation)
         {
+            long since = memory.Now;
             int taken = 0;
             while (taken < bytes.Length)
             {
@@ -191,7 +192,7 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
                 // The flush may have succeeded by now, on another thread.
                 outcome.BytesOut += flush.IsFaulted || flush.IsCanceled ? 0 : count;
                 _flush = flush.AsTask();
-                if (!await memory.WaitAsync(_flush))
+                if (!await memory.WaitAsync(_flush, since))
                 {
                     break;
                 }

@@ -20,6 +20,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
     /// <summary>A shorter body is hashed by the thread that receives it: another one would gain too little.</summary>
     private const int LongestHashedInPlace = 1 << 20;
 
+    private readonly ClientPace _pace = new(data.Memory);
     private Task? _arrival;
     private byte[] _tags = []; // of the chunk that is being written
 
@@ -99,8 +100,12 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
                 await ArriveAsync(body, stop.Token);
                 long offset = body.BytesRead - kept;
                 long within = offset % segment.Chunk;
-                int count = PieceOf(within, Math.Min(segment.Chunk - within, body.DeclaredLength - offset), stripe);
-                await data.Memory.TakeAsync(count, cancellation);
+                int left = (int)Math.Min(segment.Chunk - within, body.DeclaredLength - offset);
+                int count = await data.Memory.TakeAsync(
+                    PieceOf(within, _pace.PieceOf(left), left, stripe),
+                    PieceOf(within, MemoryBudget.SmallPiece, left, stripe),
+                    cancellation
+                );
                 PageBuffer buffer = BufferPool.Shared.Rent(count);
                 int filled = 0;
                 int whole = 0;
@@ -170,14 +175,13 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
         };
     }
 
-    // While memory is short, a piece is less than the rest of its chunk. It ends with a stripe then, also if that takes
-    // more than the budget likes: a piece that shares a stripe with the one before makes the OSD read that one back.
-    private int PieceOf(long within, long rest, int stripe)
+    // A piece that is less than the rest of its chunk ends with a stripe, also if that takes more than the count: a
+    // piece that shares a stripe with the one before makes the OSD read that one back.
+    private static int PieceOf(long within, int count, int rest, int stripe)
     {
-        int count = data.Memory.PieceOf(rest);
-        if (count == rest || stripe == 0)
+        if (count >= rest || stripe == 0)
         {
-            return count;
+            return Math.Min(count, rest);
         }
 
         long end = Math.Max((within + count) / stripe, (within / stripe) + 1) * stripe;
@@ -226,6 +230,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
         CancellationToken cancellation
     )
     {
+        long since = data.Memory.Now;
         int filled = 0;
         while (filled < destination.Length)
         {
@@ -233,9 +238,10 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
             if (!arrival.IsCompletedSuccessfully)
             {
                 _arrival = arrival.AsTask();
-                if (!await data.Memory.WaitAsync(_arrival) && filled > 0)
+                if (!await data.Memory.WaitAsync(_arrival, since) && filled > 0)
                 {
-                    break;
+                    _pace.OnPiece(since, isWhole: false);
+                    return filled;
                 }
 
                 await ArriveAsync(body, cancellation);
@@ -250,6 +256,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
             filled += count;
         }
 
+        _pace.OnPiece(since, isWhole: true);
         return filled;
     }
 

@@ -12,6 +12,7 @@ internal sealed class StreamSink(Stream destination, MemoryBudget memory) : IByt
     public async ValueTask<int> TakeAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellation)
     {
         await _write; // the last piece of the chunk before may still be in use
+        long since = memory.Now;
         int taken = 0;
         while (taken < bytes.Length)
         {
@@ -19,7 +20,7 @@ internal sealed class StreamSink(Stream destination, MemoryBudget memory) : IByt
             bytes.Slice(taken, count).CopyTo(_piece);
             taken += count;
             _write = destination.WriteAsync(_piece.AsMemory(0, count), cancellation).AsTask();
-            if (!_write.IsCompleted && !await memory.WaitAsync(_write))
+            if (!_write.IsCompleted && !await memory.WaitAsync(_write, since))
             {
                 break;
             }
