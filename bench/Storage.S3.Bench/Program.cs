@@ -14,6 +14,8 @@ using Storage.S3.Bench;
 //     get     reads objects of 'fill' at random
 //     list    lists 1 000 keys from a random one of them on; or sends --query, whose parameters are sorted and encoded
 //     fill    makes the bucket and --objects objects in it, whatever time that takes; --first N skips N of them
+//
+// The keys of 'fill' go round the folders, so with one folder they ascend.
 string load = Option("--load", "put");
 string bucket = Option("--bucket", "bench");
 int objects = int.Parse(Option("--objects", "1000"), CultureInfo.InvariantCulture);

@@ -237,6 +237,10 @@ public static class FormatLevel
     /// and remove it.</summary>
     public const byte PoolSchedules = NamedLosses;
 
+    /// <summary>A range of a bucket's index may end before keys that its shards once took. Older gateways would open
+    /// these shards for such keys again.</summary>
+    public const byte S3CutRanges = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

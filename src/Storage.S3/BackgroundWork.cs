@@ -20,6 +20,7 @@ internal sealed partial class BackgroundWork
     private readonly IBucketChore[] _reports;
     private readonly BucketRounds _rounds;
     private readonly PendingCounts _counts;
+    private readonly BusyRanges _busy;
 
     internal BackgroundWork(ObjectStack stack, ICallerDirectory callers, ILogger logger)
     {
@@ -76,6 +77,8 @@ internal sealed partial class BackgroundWork
             logger
         );
         stack.Index.Logged = Replicator.Wake;
+        _busy = new BusyRanges(pool, stack.Options, time, logger);
+        stack.Index.Changed = _busy.OnChanged;
     }
 
     internal ChoreRunner Chores { get; }
@@ -92,6 +95,7 @@ internal sealed partial class BackgroundWork
             Garbage.RunAsync(_stack.Options.GarbageInterval, cancellation),
             _rounds.RunAsync([_lifecycle, .. _reports], cancellation),
             _counts.RunAsync(cancellation),
+            _busy.RunAsync(Chores, cancellation),
             Meter.RunAsync(cancellation),
             Replicator.RunAsync(cancellation),
             _stack.Log.RunAsync(cancellation)

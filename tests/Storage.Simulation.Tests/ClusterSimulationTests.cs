@@ -119,6 +119,7 @@ public sealed class ClusterSimulationTests
     [InlineData("sites", 4)]
     [InlineData("mirrors", 2)]
     [InlineData("s3", 8)]
+    [InlineData("s3-ascending", 3)]
     public void EachWorkloadLosesNothingAndEverythingConverges(string name, int seeds) =>
         SeedSweep.Run(Scenario.Load(name), 1, seeds);
 

@@ -46,7 +46,7 @@ internal static class Json
     // Records grow one by one: each has a version of its own.
     private static int Newest<T>() =>
         typeof(T) == typeof(ObjectEntry) ? NewestObject
-        : typeof(T) == typeof(BucketRecord) ? 4
+        : typeof(T) == typeof(BucketRecord) ? 5
         : typeof(T) == typeof(KeyRecord) ? 3
         : 1;
 

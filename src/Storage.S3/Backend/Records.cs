@@ -246,6 +246,12 @@ internal sealed record ChangeRecord : IVersioned
 
 internal sealed record BucketRecord : IVersioned
 {
+    private static readonly Lock s_renewal = new();
+
+    // In one field, so that no task and no copy has the settings after a cut together with the ranges before it. The
+    // cut range's shards would take its writes of keys that are no longer theirs.
+    private Revised _revised = new(null, null);
+
     public int Version { get; init; } = 1;
 
     public required string Name { get; init; }
@@ -271,7 +277,11 @@ internal sealed record BucketRecord : IVersioned
     /// <summary>The ranges of its index; null until it is resharded at format level 5. From then on
     /// <see cref="Shards"/> and <see cref="Generation"/> stay as they were, so that a task which reads them during
     /// <see cref="Renew"/> names a shard that was replaced, and never a wrong one that is in use.</summary>
-    public IndexRange[]? Ranges { get; set; }
+    public IndexRange[]? Ranges
+    {
+        get => _revised.Ranges;
+        set => _revised = _revised with { Ranges = value };
+    }
 
     /// <summary>Which shard holds which key.</summary>
     internal IndexLayout Layout => new(Id, Ranges ?? [new IndexRange([], Generation, Shards)]);
@@ -289,10 +299,15 @@ internal sealed record BucketRecord : IVersioned
 
     /// <summary>What was set on it; null if nothing ever was, and the record has version 1 then.</summary>
     [JsonPropertyName("settings")]
-    public BucketSettings? Stored { get; set; }
+    public BucketSettings? Stored
+    {
+        get => _revised.Settings;
+        set => _revised = _revised with { Settings = value };
+    }
 
     /// <summary>What was set on it. The index may replace this while a request is served
-    /// (<see cref="BucketShards.AgreeAsync"/>), so what one operation depends on is read once.</summary>
+    /// (<see cref="BucketShards.AgreeAsync"/>), so what one operation depends on is read once, and before
+    /// <see cref="Layout"/>.</summary>
     [JsonIgnore]
     public BucketSettings Settings
     {
@@ -331,17 +346,29 @@ internal sealed record BucketRecord : IVersioned
     /// that.</summary>
     internal void Confirm() => IsRemembered = false;
 
-    /// <summary>Takes the settings that hold now, and the index.</summary>
-    internal void Renew(BucketRecord newest)
+    /// <summary>Takes the settings that hold now, and the index; unless another task has brought a newer index
+    /// meanwhile.</summary>
+    /// <param name="newest">The record that was read.</param>
+    /// <param name="known">The <see cref="Ranges"/> before that reading began.</param>
+    internal void Renew(BucketRecord newest, IndexRange[]? known)
     {
-        Ranges = newest.Ranges;
-        Stored = newest.Stored;
-        Shards = newest.Shards;
-        Generation = newest.Generation;
-        LastGeneration = newest.LastGeneration;
-        ReshardedUnixMilliseconds = newest.ReshardedUnixMilliseconds;
-        Next = newest.Next;
+        lock (s_renewal)
+        {
+            if (Ranges != known && newest.Layout.NewestGeneration < Layout.NewestGeneration)
+            {
+                return;
+            }
+
+            _revised = newest._revised;
+            Shards = newest.Shards;
+            Generation = newest.Generation;
+            LastGeneration = newest.LastGeneration;
+            ReshardedUnixMilliseconds = newest.ReshardedUnixMilliseconds;
+            Next = newest.Next;
+        }
     }
+
+    private sealed record Revised(IndexRange[]? Ranges, BucketSettings? Settings);
 }
 
 /// <summary>A bucket's index, or a part of it, that is being made (<see cref="Resharder"/>).</summary>

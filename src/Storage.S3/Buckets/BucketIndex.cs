@@ -41,6 +41,9 @@ internal sealed class BucketIndex(Pool pool)
     /// <summary>Hears of versions that are to be copied to other buckets.</summary>
     internal Action<LoggedChange>? Logged { get; set; }
 
+    /// <summary>Hears of each change of a shard, with its bucket's name.</summary>
+    internal Action<string, string>? Changed { get; set; }
+
     /// <summary>Hears of a commit that the cluster has neither confirmed nor refused.</summary>
     internal Func<BucketRecord, Task>? CommitInDoubt { get; set; }
 
@@ -778,6 +781,7 @@ internal sealed class BucketIndex(Pool pool)
                     ChangedShards[shard] = bucket.Name;
                 }
 
+                Changed?.Invoke(shard, bucket.Name);
                 bucket.Confirm();
                 return result;
             }

@@ -228,8 +228,14 @@ internal sealed class BucketListing(Pool pool, BucketRecord bucket)
         {
             IndexLayout layout = bucket.Layout;
             int at = layout.IndexOf(from);
-            byte[]? end = at + 1 < layout.Ranges.Length ? layout.Ranges[at + 1].From : null;
+            byte[]? end = layout.EndOf(at);
             if (await TryOpenAsync(layout.Ranges[at], kinds, prefixBytes, from, left, cancellation) is not { } queue)
+            {
+                continue;
+            }
+
+            // The shards may have told that their range was cut: the keys behind it would be passed over.
+            if (bucket.Layout is var now && !now.EndOf(now.IndexOf(layout.Ranges[at].From)).AsSpan().SequenceEqual(end))
             {
                 continue;
             }

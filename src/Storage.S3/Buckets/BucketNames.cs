@@ -206,13 +206,14 @@ internal sealed class BucketNames(Pool pool)
     }
 
     // Gateways of the first release would take a bucket with settings for a plain one, and those of release 1.3 would
-    // write past its counters.
+    // write past its counters. Those of release 1.5 would let stale gateways write behind the end of a cut range.
     private static byte[] Encode(BucketRecord bucket)
     {
         bucket = bucket with
         {
             Version =
-                bucket.Settings.KeepsCounters ? 4
+                bucket.Settings.CutRanges is not null ? 5
+                : bucket.Settings.KeepsCounters ? 4
                 : bucket.LastGeneration > 0 ? 3
                 : bucket.Stored is null ? 1
                 : 2,

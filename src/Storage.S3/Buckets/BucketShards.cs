@@ -242,12 +242,13 @@ internal sealed class BucketShards(Pool pool)
         long? waitingSince = null;
         while (true)
         {
+            BucketSettings settings = bucket.Settings;
             string shard = shardOf();
 
             // The shard before the name: a removal that closes it after this look makes the opening fail; and a shard
             // that differs from what the name says then is the older one.
             byte[] state = await StateOfAsync(shard, cancellation);
-            if (state.AsSpan().SequenceEqual(bucket.Settings.StateOf(shard)))
+            if (state.AsSpan().SequenceEqual(settings.StateOf(shard)))
             {
                 bucket.Confirm();
                 return (shard, state);
@@ -257,9 +258,9 @@ internal sealed class BucketShards(Pool pool)
 
             // Only what this task has read decides. Another task may renew the shared record at any moment: a shard
             // that is moving would then seem to belong to a copy that was given up, and be opened although it has
-            // been replaced.
+            // been replaced. After a cut the shard is still in use, but the key may have another one.
             BucketRecord now = name.Bucket!;
-            if (!now.Layout.Has(shard))
+            if (!now.Layout.Has(shard) || shardOf() != shard)
             {
                 continue;
             }
@@ -359,6 +360,7 @@ internal sealed class BucketShards(Pool pool)
     // Checks that a bucket still exists, and gives it the settings that hold now.
     private async ValueTask<NameState> ExpectAsync(BucketRecord bucket, CancellationToken cancellation)
     {
+        IndexRange[]? known = bucket.Ranges;
         NameState name = await _names.ReadAsync(bucket.Name, cancellation);
         if (
             name.Bucket?.Id != bucket.Id
@@ -368,7 +370,7 @@ internal sealed class BucketShards(Pool pool)
             throw new StaleBucketException(bucket);
         }
 
-        bucket.Renew(name.Bucket);
+        bucket.Renew(name.Bucket, known);
         bucket.Confirm();
         return name;
     }

@@ -367,7 +367,7 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
         NameState now = await _names.ReadAsync(bucket.Name, cancellation);
         if (now.Bucket?.Id == bucket.Id && (now.Removal != removal || await _names.StopRemovalAsync(now, cancellation)))
         {
-            await _shards.ReopenAllAsync(bucket, removal, cancellation);
+            await _shards.ReopenAllAsync(now.Bucket, removal, cancellation);
         }
 
         return false;

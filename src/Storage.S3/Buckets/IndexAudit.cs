@@ -29,8 +29,12 @@ public sealed class IndexAudit(IObjectClient client, S3Options options, TimeProv
     /// <returns>Null if there is no such bucket.</returns>
     public async Task<long?> ReadGenerationAsync(string name, CancellationToken cancellation) =>
         (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket
-            ? bucket.Ranges?.Max(range => range.Generation) ?? bucket.Generation
+            ? bucket.Layout.NewestGeneration
             : null;
+
+    /// <summary>How many ranges of a bucket's index were cut behind ascending keys, and not copied since.</summary>
+    public async Task<int> CountCutRangesAsync(string name, CancellationToken cancellation) =>
+        (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket?.Settings.CutRanges?.Count ?? 0;
 
     /// <summary>Reads a bucket's counters, then its whole index. The two agree only while nobody writes.</summary>
     /// <returns>Null if there is no such bucket.</returns>

@@ -5,7 +5,8 @@ namespace Storage.S3.Buckets;
 
 /// <summary>The keys of a bucket from one key up to the next range's first, and the shards that hold them.</summary>
 /// <param name="From">No key of the range is below these bytes; empty for the first range.</param>
-/// <param name="Generation">Names its shards. It occurs once in a bucket, and its keys never change.</param>
+/// <param name="Generation">Names its shards. It occurs once in a bucket. Its keys never change, except that a cut
+/// takes away an empty end.</param>
 /// <param name="Shards">Over how many shards its keys are spread, by CRC-32C.</param>
 internal sealed record IndexRange(byte[] From, int Generation, int Shards);
 
@@ -28,6 +29,9 @@ internal readonly struct IndexLayout(string bucketId, IndexRange[] ranges)
 
     internal string[] AllShards => ShardsOf(ranges);
 
+    /// <summary>Rises with each change of the ranges.</summary>
+    internal int NewestGeneration => ranges.Max(range => range.Generation);
+
     internal static string ShardName(string bucketId, int generation, int number) =>
         generation == 0 ? $"{Prefix}{bucketId}.{number}" : $"{Prefix}{bucketId}.{number}.{generation}";
 
@@ -36,7 +40,9 @@ internal readonly struct IndexLayout(string bucketId, IndexRange[] ranges)
 
     /// <summary>The generation that a shard's name holds.</summary>
     internal static int GenerationOf(string shard) =>
-        shard.Split('.') is [_, _, _, { } generation] ? int.Parse(generation, CultureInfo.InvariantCulture) : 0;
+        shard.AsSpan().Count('.') == 3
+            ? int.Parse(shard.AsSpan(shard.LastIndexOf('.') + 1), CultureInfo.InvariantCulture)
+            : 0;
 
     internal string[] ShardsOf(params IndexRange[] some)
     {
@@ -67,6 +73,17 @@ internal readonly struct IndexLayout(string bucketId, IndexRange[] ranges)
         }
 
         return low;
+    }
+
+    /// <summary>The first key of the range behind the one at a position; null if that is the last.</summary>
+    internal byte[]? EndOf(int at) => at + 1 < ranges.Length ? ranges[at + 1].From : null;
+
+    /// <summary>Where a range can be cut behind its largest key.</summary>
+    /// <returns>Null if no key would lie between that place and the next range.</returns>
+    internal byte[]? CutBehind(byte[] largest)
+    {
+        byte[] boundary = [.. largest[..^1], (byte)(largest[^1] + 1)]; // no byte of UTF-8 is 0xFF
+        return IndexOf(boundary) == IndexOf(largest) ? boundary : null;
     }
 
     internal bool Has(int generation) => Array.Exists(ranges, range => range.Generation == generation);

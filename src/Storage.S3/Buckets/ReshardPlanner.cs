@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.S3.Backend;
 using Storage.S3.Users;
 
@@ -6,20 +7,22 @@ namespace Storage.S3.Buckets;
 /// <summary>Neighbouring ranges of an index, and those that are to take their place.</summary>
 /// <param name="Old">The ranges that go.</param>
 /// <param name="New">The first key and the number of shards of each range that comes.</param>
-internal sealed record ReshardPlan(IndexRange[] Old, (byte[] From, int Shards)[] New);
+/// <param name="CutBehind">Null if the old ranges are copied. Else the one old range stays, the one new range begins
+/// behind its keys, and this is the largest of them so far.</param>
+internal sealed record ReshardPlan(IndexRange[] Old, (byte[] From, int Shards)[] New, byte[]? CutBehind = null);
 
 /// <summary>
 /// Decides how an index changes. A range whose shards are too full gets twice as many, up to
 /// <see cref="S3Options.UsualRangeShards"/> or, in a very large bucket, <see cref="S3Options.MostRangeShards"/>; beyond
-/// that it is split into ranges that are half full. Neighbours that are almost empty are merged, so that a listing does
-/// not have to pass through many empty ranges.
+/// that it is split into ranges that are half full. If its keys ascend, it is cut instead: it stays as it is, and an
+/// empty range begins behind it. Neighbours that are almost empty are merged, so that a listing does not have to pass
+/// through many empty ranges.
 /// </summary>
 internal sealed class ReshardPlanner(Pool pool, S3Options options)
 {
     // An index without counters is one that gateways of release 1.3 serve too, and they know no ranges.
     private const int MostShardsWithoutRanges = 1024;
 
-    private const int PageSize = 1000;
     private const int MostNewRanges = 64;
     private const int ManyRanges = 64;
     private const int MostMerged = 16;
@@ -43,7 +46,8 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
         if (!bucket.Settings.IsCounted)
         {
             // Keys are spread by chance, so one shard tells of all.
-            int sampled = (await SampleAsync(layout.FirstShard, options.MostShardEntries * 8L, cancellation)).Count;
+            long enough = options.MostShardEntries * 8L;
+            int sampled = (await KeySample.ReadAsync(pool, layout.FirstShard, enough, cancellation)).Count;
             int shards = Widen(bucket.Shards, (long)sampled * bucket.Shards, MostShardsWithoutRanges);
             return shards > bucket.Shards ? new ReshardPlan(layout.Ranges, [([], shards)]) : null;
         }
@@ -57,9 +61,9 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
 
             long[] entries = await EntriesOfAsync(layout, at, cancellation);
             ReshardPlan? plan =
-                entries.Sum() > CapacityOf(entries.Length)
-                    ? await PlanGrowthAsync(layout, at, entries, cancellation)
-                    : await PlanMergeAsync(layout, at, entries.Sum(), cancellation);
+                entries.Sum() > LimitOf(bucket, layout.Ranges[at])
+                    ? await PlanGrowthAsync(bucket, at, entries, cancellation)
+                    : await PlanMergeAsync(bucket, at, entries.Sum(), cancellation);
             if (plan is not null)
             {
                 return plan;
@@ -70,12 +74,13 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
     }
 
     private async ValueTask<ReshardPlan?> PlanGrowthAsync(
-        IndexLayout layout,
+        BucketRecord bucket,
         int at,
         long[] entries,
         CancellationToken cancellation
     )
     {
+        IndexLayout layout = bucket.Layout;
         IndexRange range = layout.Ranges[at];
         int widest =
             layout.Ranges.Length < ManyRanges
@@ -83,26 +88,35 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
                 : options.MostRangeShards;
         int shards = Widen(range.Shards, entries.Sum(), widest);
         var starts = new List<byte[]> { range.From };
-        if (entries.Sum() > CapacityOf(shards))
+        bool mustSplit = entries.Sum() > CapacityOf(shards);
+        bool mayCut = MayCut(bucket, range);
+        if (mustSplit || mayCut)
         {
             // A shard of middle size tells how the keys lie. The fullest may just have a key with many versions.
-            string sample = layout
-                .ShardsOf(range)
-                .Zip(entries)
-                .OrderBy(one => one.Second)
-                .ElementAt(entries.Length / 2)
-                .First;
-            List<byte[]> keys = await SampleAsync(sample, long.MaxValue, cancellation);
-            shards = Math.Min(shards, options.MostRangeShards);
-            long parts = Math.Min(MostNewRanges, 2L * keys.Count * range.Shards / CapacityOf(shards));
-            starts.AddRange(BoundariesOf(keys, (int)parts));
+            string[] all = layout.ShardsOf(range);
+            string middle = all.Zip(entries).OrderBy(one => one.Second).ElementAt(entries.Length / 2).First;
+            List<WrittenKey> keys = await KeySample.ReadAsync(pool, middle, long.MaxValue, cancellation);
+            byte[] last = KeySample.LargestOf(range.From, keys);
+            var sample = new KeySample([.. keys, .. await KeySample.ReadAboveAsync(pool, all, last, cancellation)]);
+            if (
+                mayCut
+                && sample.AscendingEnd is { } largest
+                && layout.CutBehind(largest) is { } boundary
+                && HasRoomFor(layout, [boundary])
+            )
+            {
+                return new ReshardPlan([range], [(boundary, Math.Max(range.Shards, widest))], largest);
+            }
+
+            if (mustSplit)
+            {
+                shards = Math.Min(shards, options.MostRangeShards);
+                long parts = Math.Min(MostNewRanges, 2L * keys.Count * range.Shards / CapacityOf(shards));
+                starts.AddRange(sample.BoundariesOf((int)parts, marksPlaces: mayCut || WasCut(bucket, range)));
+            }
         }
 
-        long bytes = layout
-            .Ranges.Select(one => one.From)
-            .Concat(starts)
-            .Sum(key => RangeBytes + (key.Length * 4L / 3));
-        if (bytes > BucketNames.LargestLayout)
+        if (!HasRoomFor(layout, starts))
         {
             starts = [range.From]; // its shards grow beyond their limit from now on
         }
@@ -112,13 +126,33 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
             : null;
     }
 
+    // The shards of a range can say only once that it was cut. One that has grown since is copied.
+    private bool MayCut(BucketRecord bucket, IndexRange range) =>
+        pool.Client.Map?.Level >= FormatLevel.S3CutRanges
+        && range.Shards >= Math.Min(options.UsualRangeShards, options.MostRangeShards)
+        && !WasCut(bucket, range);
+
+    private static bool WasCut(BucketRecord bucket, IndexRange range) =>
+        bucket.Settings.CutRanges?.ContainsKey(range.Generation) == true;
+
+    // A cut range is full, and has room for late keys and new versions beyond that.
+    private long LimitOf(BucketRecord bucket, IndexRange range) =>
+        bucket.Settings.CutRanges?.TryGetValue(range.Generation, out long entries) == true
+            ? Math.Max(entries, CapacityOf(range.Shards)) + (CapacityOf(range.Shards) / 4)
+            : CapacityOf(range.Shards);
+
+    private static bool HasRoomFor(IndexLayout layout, List<byte[]> starts) =>
+        layout.Ranges.Select(one => one.From).Concat(starts).Sum(key => RangeBytes + (key.Length * 4L / 3))
+        <= BucketNames.LargestLayout;
+
     private async ValueTask<ReshardPlan?> PlanMergeAsync(
-        IndexLayout layout,
+        BucketRecord bucket,
         int at,
         long entries,
         CancellationToken cancellation
     )
     {
+        IndexLayout layout = bucket.Layout;
         int shards = layout.Ranges[at].Shards;
         long most = CapacityOf(shards) / 8;
         int first = at;
@@ -133,6 +167,8 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
             last++;
         }
 
+        // The range behind a cut is small only because it is young. With the keys of later folders it could not be cut.
+        first += first > 0 && WasCut(bucket, layout.Ranges[first - 1]) ? 1 : 0;
         return first < last
             ? new ReshardPlan(layout.Ranges[first..(last + 1)], [(layout.Ranges[first].From, shards)])
             : null;
@@ -148,52 +184,6 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
             entries = together <= most ? together : entries;
             return together <= most;
         }
-    }
-
-    // Each boundary is the shortest beginning of a key that is above the key before it.
-    private static List<byte[]> BoundariesOf(List<byte[]> keys, int parts)
-    {
-        keys.Sort(static (one, other) => one.AsSpan().SequenceCompareTo(other));
-        var boundaries = new List<byte[]>();
-        int last = 0;
-        for (int part = 1; part < parts; part++)
-        {
-            // All versions of a key stay together.
-            int at = Math.Max(last + 1, (int)((long)keys.Count * part / parts));
-            while (at < keys.Count && keys[at].AsSpan().SequenceEqual(keys[at - 1]))
-            {
-                at++;
-            }
-
-            if (at >= keys.Count)
-            {
-                break;
-            }
-
-            boundaries.Add(keys[at][..(keys[at].AsSpan().CommonPrefixLength(keys[at - 1]) + 1)]);
-            last = at;
-        }
-
-        return boundaries;
-    }
-
-    // The key of each object and version of a shard.
-    private async ValueTask<List<byte[]>> SampleAsync(string shard, long most, CancellationToken cancellation)
-    {
-        var keys = new List<byte[]>();
-        foreach (string kind in ShardCounters.Kinds)
-        {
-            await foreach ((byte[] name, _) in pool.EnumerateOmapAsync(shard, kind, PageSize, cancellation))
-            {
-                keys.Add(IndexNames.KeyOf(name).ToArray());
-                if (keys.Count >= most && keys.Count % PageSize == 0)
-                {
-                    return keys;
-                }
-            }
-        }
-
-        return keys;
     }
 
     private async ValueTask<long[]> EntriesOfAsync(IndexLayout layout, int at, CancellationToken cancellation) =>

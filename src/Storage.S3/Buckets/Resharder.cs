@@ -5,6 +5,7 @@ using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
 using Storage.S3.Replication;
+using Storage.S3.Users;
 
 namespace Storage.S3.Buckets;
 
@@ -18,6 +19,9 @@ namespace Storage.S3.Buckets;
 /// copied, and the record changes to the new ranges. This takes some milliseconds, which writers of these ranges wait
 /// for; readers do not.</item>
 /// </list>
+/// A range of ascending keys is <em>cut</em> by the same steps, with no copy. While its shards are moving, their
+/// largest key is read, and the new, empty range begins behind it. The old shards stay in use for the keys before it,
+/// with a state that only those expect who know of the cut (<see cref="Settings.BucketSettings.StateOf"/>).
 /// Each step compares what it relies on. So whoever dies, or comes late, leaves the old index as it was: a writer who
 /// has waited for long, or the next attempt, gives the new one up. What nobody uses is removed by the collector.
 /// </summary>
@@ -42,8 +46,17 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
     /// <summary>Is called when the copying of entries begins.</summary>
     internal Action? Begun { get; init; }
 
+    /// <summary>Is called when a copy has taken the place of old ranges.</summary>
+    internal Action? Copied { get; init; }
+
+    /// <summary>Is called when a range has been cut.</summary>
+    internal Action? Cut { get; init; }
+
     /// <summary>Whether the copy may take its time for the clients' sake. Without this it never rests.</summary>
     internal Func<bool>? MayRest { get; init; }
+
+    /// <summary>If it is set, ranges are only cut, and this is called for one that would have to be copied.</summary>
+    internal Action? CopyNeeded { get; init; }
 
     /// <summary>Makes one change of a bucket's index, if that needs one.</summary>
     /// <param name="name">The bucket's name.</param>
@@ -77,10 +90,22 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             return false;
         }
 
+        if (await _planner.PlanAsync(bucket, changed, cancellation) is not { } plan)
+        {
+            return false;
+        }
+
+        bool isCut = plan.CutBehind is not null;
+        if (!isCut && CopyNeeded is not null)
+        {
+            CopyNeeded();
+            return false;
+        }
+
         // The counters of a lost shard say nothing, and new shards would hide its loss.
-        return await _planner.PlanAsync(bucket, changed, cancellation) is { } plan
-            && (await _shards.FindLostAsync(state, cancellation, bucket.Layout.ShardsOf(plan.Old))).Count == 0
-            && await _unsent.ReadAsync(bucket, bucket.Layout.ShardsOf(plan.Old), cancellation) is not null // else later
+        string[] old = bucket.Layout.ShardsOf(plan.Old);
+        return (await _shards.FindLostAsync(state, cancellation, old)).Count == 0
+            && (isCut || await _unsent.ReadAsync(bucket, old, cancellation) is not null) // else later
             && await ReshardAsync(state, plan, cancellation);
     }
 
@@ -108,7 +133,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             [.. plan.New.Select((range, i) => new IndexRange(range.From, first + i, range.Shards))]
         );
         var next = new NextIndex(first, plan.New[0].Shards, time.GetUtcNow().ToUnixTimeMilliseconds());
-        var attempt = new Attempt(next, bucket.Layout.ShardsOf(plan.Old), target, new IndexCopy(pool, target));
+        var attempt = new Attempt(next, bucket.Layout.ShardsOf(plan.Old), target, state.Removal);
         bucket = bucket with
         {
             Next = next,
@@ -122,8 +147,19 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
 
         try
         {
-            Begun?.Invoke();
-            return await FillAsync(bucket, attempt, cancellation) && await ReplaceAsync(bucket, attempt, cancellation);
+            bool isDone =
+                await PrepareAsync(bucket, attempt, cancellation)
+                && await (
+                    plan.CutBehind is { } largest
+                        ? CutAsync(bucket, attempt, largest, cancellation)
+                        : CopyAsync(bucket, attempt, cancellation)
+                );
+            if (isDone)
+            {
+                (plan.CutBehind is null ? Copied : Cut)?.Invoke();
+            }
+
+            return isDone;
         }
         finally
         {
@@ -136,7 +172,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         }
     }
 
-    private async ValueTask<bool> FillAsync(BucketRecord bucket, Attempt attempt, CancellationToken cancellation)
+    private async ValueTask<bool> PrepareAsync(BucketRecord bucket, Attempt attempt, CancellationToken cancellation)
     {
         await _shards.SpreadAsync(bucket, attempt.Old, cancellation);
         if (bucket.Next != attempt.Next)
@@ -147,24 +183,79 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         string[] shards = attempt.Target.AllShards;
         await new WorkLists(pool).AddAsync(shards.Select(WorkLists.EntryOfShard), cancellation);
         await Tasks.ForEachAsync(shards, ShardsAtOnce, shard => CreateAsync(bucket, shard, cancellation));
+        return true;
+    }
+
+    private async ValueTask<bool> CopyAsync(BucketRecord bucket, Attempt attempt, CancellationToken cancellation)
+    {
+        Begun?.Invoke();
+        var copy = new IndexCopy(pool, attempt.Target);
+        string first = attempt.Target.FirstShard;
         await Tasks.ForEachAsync(attempt.Old, CopiesAtOnce, async shard =>
         {
-            await attempt.Copy.CopyAsync(shard, MayRest is null ? null : new CopyPace(time, MayRest), cancellation);
+            await copy.CopyAsync(shard, MayRest is null ? null : new CopyPace(time, MayRest), cancellation);
             byte[] now = Encoding.UTF8.GetBytes(
                 time.GetUtcNow().ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture)
             );
             ObjectOperation tell = IndexCopy
                 .WhileFilling()
                 .AddAttribute(OperationCode.SetAttribute, ProgressAttribute, now);
-            (await pool.ExecuteAsync(shards[0], tell, cancellation)).ThrowUnlessOk(shards[0]);
+            (await pool.ExecuteAsync(first, tell, cancellation)).ThrowUnlessOk(first);
         });
         long left = long.MaxValue;
         for (int round = 0; left > FewKeys && round < MostRounds; round++)
         {
-            left = await CatchUpAsync(attempt, bucket.Settings.StateOf(attempt.Old[0]), cancellation);
+            left = await CatchUpAsync(attempt, copy, bucket.Settings.StateOf(attempt.Old[0]), cancellation);
         }
 
-        return true;
+        if (!await CloseAsync(bucket, attempt, cancellation))
+        {
+            return false;
+        }
+
+        await CatchUpAsync(attempt, copy, BucketShards.Moving(attempt.Next), cancellation);
+        if (await _unsent.ReadAsync(bucket, attempt.Old, cancellation) is not { } unsent)
+        {
+            return false;
+        }
+
+        await _unsent.WriteAsync(attempt.Target, unsent, IndexCopy.WhileFilling, cancellation);
+        return await CommitAsync(bucket, attempt, now => WithNewShards(now, attempt), copy.SumOf, cancellation);
+    }
+
+    private async ValueTask<bool> CutAsync(
+        BucketRecord bucket,
+        Attempt attempt,
+        byte[] largest,
+        CancellationToken cancellation
+    )
+    {
+        // Twice, so that writers wait only for the keys that come in between.
+        await FollowAsync();
+        if (!await CloseAsync(bucket, attempt, cancellation))
+        {
+            return false;
+        }
+
+        await FollowAsync();
+        if (bucket.Layout.CutBehind(largest) is not { } boundary)
+        {
+            return false;
+        }
+
+        IndexRange behind = attempt.Target.Ranges[0] with { From = boundary };
+        long entries = QuotaAmount
+            .Sum(await new UsageCounter(pool).ReadCountersAsync(attempt.Old, cancellation))
+            .Objects;
+
+        // The next writer opens each old shard again, as it does after any change of the bucket's record.
+        return await CommitAsync(bucket, attempt, now => WithCut(now, behind, entries), _ => default, cancellation);
+
+        async ValueTask FollowAsync() =>
+            largest = KeySample.LargestOf(
+                largest,
+                await KeySample.ReadAboveAsync(pool, attempt.Old, largest, cancellation)
+            );
     }
 
     private async Task CreateAsync(BucketRecord bucket, string shard, CancellationToken cancellation)
@@ -184,8 +275,8 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         }
     }
 
-    // Puts the new shards in the place of the old ones.
-    private async ValueTask<bool> ReplaceAsync(BucketRecord bucket, Attempt attempt, CancellationToken cancellation)
+    // False if settings were changed, or the bucket is being removed.
+    private async ValueTask<bool> CloseAsync(BucketRecord bucket, Attempt attempt, CancellationToken cancellation)
     {
         byte[] moving = BucketShards.Moving(attempt.Next);
         bool[] closed = await Task.WhenAll(
@@ -193,32 +284,38 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
                 TurnAsync(shard, BucketShards.WhileOpen(bucket.Settings, shard), moving, cancellation)
             )
         );
-        if (closed.Contains(false))
-        {
-            return false; // settings were changed, or the bucket is being removed
-        }
+        return !closed.Contains(false);
+    }
 
-        await CatchUpAsync(attempt, moving, cancellation);
-        if (await _unsent.ReadAsync(bucket, attempt.Old, cancellation) is not { } unsent)
-        {
-            return false;
-        }
-
-        await _unsent.WriteAsync(attempt.Target, unsent, IndexCopy.WhileFilling, cancellation);
+    // Opens the new shards with the counters of what they hold, and changes the bucket's record to them.
+    private async ValueTask<bool> CommitAsync(
+        BucketRecord bucket,
+        Attempt attempt,
+        Func<BucketRecord, BucketRecord> change,
+        Func<string, QuotaAmount> sumOf,
+        CancellationToken cancellation
+    )
+    {
+        // A removal closes empty shards also while they are moving, and a writer who stops it opens them.
         NameState state = await _names.ReadAsync(bucket.Name, cancellation);
-        if (state.Bucket is not { } now || now.Id != bucket.Id || now.Next != attempt.Next || state.IsBeingRemoved)
+        if (
+            state.Bucket is not { } now
+            || now.Id != bucket.Id
+            || now.Next != attempt.Next
+            || state.Removal != attempt.Removal
+        )
         {
             return false;
         }
 
-        now = WithNewShards(now, attempt);
+        now = change(now) with { Next = null, ReshardedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds() };
         bool[] opened = await Task.WhenAll(
             attempt.Target.AllShards.Select(shard =>
             {
                 ObjectOperation open = IndexCopy.WhileFilling();
                 if (now.Settings.KeepsCounters)
                 {
-                    ShardCounters.Add(open, ShardCounters.Total, attempt.Copy.SumOf(shard));
+                    ShardCounters.Add(open, ShardCounters.Total, sumOf(shard));
                 }
 
                 return TurnAsync(shard, open, now.Settings.StateOf(shard), cancellation);
@@ -227,15 +324,24 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         return !opened.Contains(false) && await _names.ReplaceAsync(state, now, cancellation);
     }
 
-    private BucketRecord WithNewShards(BucketRecord bucket, Attempt attempt)
+    private static BucketRecord WithCut(BucketRecord bucket, IndexRange behind, long entries)
+    {
+        IndexRange[] ranges = bucket.Layout.Ranges;
+        int at = bucket.Layout.IndexOf(behind.From);
+        Dictionary<int, long> cut = bucket.Settings.CutRanges?.ToDictionary() ?? [];
+        cut.Add(ranges[at].Generation, entries);
+        return bucket with
+        {
+            Ranges = [.. ranges[..(at + 1)], behind, .. ranges[(at + 1)..]],
+            Settings = bucket.Settings.WithCopy(NewRevision(), null, cut),
+        };
+    }
+
+    private static BucketRecord WithNewShards(BucketRecord bucket, Attempt attempt)
     {
         int[]? replaced = bucket.Settings.CopiedRanges;
-        bucket = bucket with
-        {
-            Next = null,
-            ReshardedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
-            Settings = bucket.Settings.WithCopy(NewRevision(), null),
-        };
+        var cut = bucket.Settings.CutRanges?.Where(range => replaced?.Contains(range.Key) == false).ToDictionary();
+        bucket = bucket with { Settings = bucket.Settings.WithCopy(NewRevision(), null, cut) };
         if (replaced is null)
         {
             return bucket with { Generation = attempt.Next.Generation, Shards = attempt.Next.Shards };
@@ -250,12 +356,13 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
     }
 
     // Returns how many keys had changed.
-    private static async ValueTask<long> CatchUpAsync(Attempt attempt, byte[] state, CancellationToken cancellation) =>
-        (
-            await Tasks.MapAsync(attempt.Old, ShardsAtOnce, shard =>
-                attempt.Copy.CatchUpAsync(shard, state, cancellation)
-            )
-        ).Sum();
+    private static async ValueTask<long> CatchUpAsync(
+        Attempt attempt,
+        IndexCopy copy,
+        byte[] state,
+        CancellationToken cancellation
+    ) =>
+        (await Tasks.MapAsync(attempt.Old, ShardsAtOnce, shard => copy.CatchUpAsync(shard, state, cancellation))).Sum();
 
     private static string NewRevision() => RandomText.Hex(16);
 
@@ -279,5 +386,5 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         return true;
     }
 
-    private sealed record Attempt(NextIndex Next, string[] Old, IndexLayout Target, IndexCopy Copy);
+    private sealed record Attempt(NextIndex Next, string[] Old, IndexLayout Target, string Removal);
 }

@@ -255,6 +255,8 @@ internal sealed partial class GarbageCollector(
         var resharder = new Resharder(index, options, time)
         {
             Begun = () => LogResharding(logger, name),
+            Copied = () => LogResharded(logger, name),
+            Cut = () => BusyRanges.LogCut(logger, name),
 
             // The round removes its garbage only after the copies.
             MayRest = () => !_urgency.IsUrgent && time.GetElapsedTime(roundBegan) < options.GarbageInterval / 2,
@@ -267,8 +269,6 @@ internal sealed partial class GarbageCollector(
                 {
                     break;
                 }
-
-                LogResharded(logger, name);
             }
         }
         catch (Exception error) when (error is S3Exception or StaleBucketException)

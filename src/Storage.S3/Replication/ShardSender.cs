@@ -82,7 +82,10 @@ internal sealed partial class ShardSender(Pool pool, VersionSender versions, Tim
 
                     foreach ((byte[] name, byte[] value) in notes)
                     {
-                        if (!lease!.IsHeld || !await TrySendAsync(bucket, name, value, place, failures, cancellation))
+                        if (
+                            !lease!.IsHeld
+                            || !await TrySendAsync(bucket, shard, name, value, place, failures, cancellation)
+                        )
                         {
                             return (PassEnd.Interrupted, name);
                         }
@@ -142,6 +145,7 @@ internal sealed partial class ShardSender(Pool pool, VersionSender versions, Tim
     // False if the bucket has changed.
     private async ValueTask<bool> TrySendAsync(
         BucketRecord bucket,
+        string shard,
         byte[] name,
         byte[] value,
         ReplicaPlace place,
@@ -151,7 +155,7 @@ internal sealed partial class ShardSender(Pool pool, VersionSender versions, Tim
     {
         try
         {
-            await versions.SendAsync(bucket, name, value, place, cancellation);
+            await versions.SendAsync(bucket, shard, name, value, place, cancellation);
             failures.Outages = 0;
         }
         catch (StaleBucketException stale) when (stale.Bucket.Id == bucket.Id)

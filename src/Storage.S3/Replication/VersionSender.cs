@@ -14,6 +14,7 @@ internal sealed class VersionSender(Pool pool, BucketIndex index, LocalReplicas 
 
     /// <summary>Sends what a destination is owed of a version, unless an older version has to go first.</summary>
     /// <param name="bucket">The version's bucket.</param>
+    /// <param name="shard">The note's shard. A removed key may have another one since its range was cut.</param>
     /// <param name="name">The key of the note in its shard.</param>
     /// <param name="value">The note as it was read.</param>
     /// <param name="place">The destination.</param>
@@ -22,6 +23,7 @@ internal sealed class VersionSender(Pool pool, BucketIndex index, LocalReplicas 
     /// <exception cref="Exception">Whatever kept the version, or some of its tags and locks, from arriving.</exception>
     internal async ValueTask SendAsync(
         BucketRecord bucket,
+        string shard,
         byte[] name,
         byte[] value,
         ReplicaPlace place,
@@ -43,7 +45,7 @@ internal sealed class VersionSender(Pool pool, BucketIndex index, LocalReplicas 
             ObjectOperation remove = new ObjectOperation()
                 .Add(OperationCode.CompareOmap, key: name, value: value)
                 .Add(OperationCode.RemoveOmap, key: name);
-            await pool.ExecuteAsync(BucketIndex.ShardOf(now, note.Key), remove, cancellation, evenIfFull: true);
+            await pool.ExecuteAsync(shard, remove, cancellation, evenIfFull: true);
             return;
         }
 

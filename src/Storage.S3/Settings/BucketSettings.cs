@@ -51,6 +51,10 @@ internal sealed class BucketSettings
     /// resharding one range changes no shard of another range.</summary>
     public string? ShardRevision { get; init; }
 
+    /// <summary>The ranges that were cut (<see cref="Resharder"/>): their generations, each with the number of entries
+    /// that it had then. Null if there never was one.</summary>
+    public IReadOnlyDictionary<int, long>? CutRanges { get; init; }
+
     /// <summary>Whether the counters of the shards say what the bucket stores (<see cref="ShardCounters"/>).</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsCounted { get; init; }
@@ -70,11 +74,14 @@ internal sealed class BucketSettings
             _ => VersioningState.Never,
         };
 
-    /// <summary>What a shard of a bucket with these settings says while it takes objects.</summary>
+    /// <summary>What a shard of a bucket with these settings says while it takes objects. A shard of a cut range
+    /// says so for good, which makes it refuse every gateway that still takes its range for longer.</summary>
     internal byte[] StateOf(string shard)
     {
         string revision = ShardRevision is null || IsCopied(shard) ? Revision : ShardRevision;
-        return Encoding.UTF8.GetBytes(revision.Length == 0 ? "open" : "open " + revision);
+        string state = revision.Length == 0 ? "open" : "open " + revision;
+        bool isCut = CutRanges?.ContainsKey(IndexLayout.GenerationOf(shard)) == true;
+        return Encoding.UTF8.GetBytes(isCut ? state + ", cut" : state);
     }
 
     /// <summary>Whether a shard is being copied, so that each change has to leave a note in it.</summary>
@@ -106,7 +113,8 @@ internal sealed class BucketSettings
     /// <summary>The same as another revision, in which copying of the index begins or has ended.</summary>
     /// <param name="revision">The revision.</param>
     /// <param name="copied">The generations of the ranges that are copied from now on; null for none.</param>
-    internal BucketSettings WithCopy(string revision, int[]? copied) =>
+    /// <param name="cut">The new <see cref="CutRanges"/>; null if they stay.</param>
+    internal BucketSettings WithCopy(string revision, int[]? copied, IReadOnlyDictionary<int, long>? cut = null) =>
         new()
         {
             Revision = revision,
@@ -116,6 +124,7 @@ internal sealed class BucketSettings
             // Gateways of release 1.3 know neither of these two, and serve no bucket with counters.
             CopiedRanges = KeepsCounters ? copied : null,
             ShardRevision = KeepsCounters ? ShardRevision ?? Revision : null,
+            CutRanges = cut ?? CutRanges,
             IsCounted = IsCounted,
             CountId = CountId,
         };
@@ -146,6 +155,7 @@ internal sealed class BucketSettings
             Documents = documents,
             LogsChanges = LogsChanges,
             CopiedRanges = CopiedRanges,
+            CutRanges = CutRanges,
             IsCounted = isCounted,
             CountId = countId,
         };

@@ -93,6 +93,7 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
             if (await Audit.CompareCountersAsync(name, default) is var (ranges, counted, listed))
             {
                 node.Cluster.Coverage.Count("s3.split", ranges - 1);
+                node.Cluster.Coverage.Count("s3.cut", await Audit.CountCutRangesAsync(name, default));
                 if (counted != listed)
                 {
                     throw new SimulationFailedException($"bucket {name} has counted {counted}, and holds {listed}");

@@ -46,7 +46,8 @@ internal sealed class BucketWorkload : Workload
         while (!IsStopped)
         {
             await PauseAsync(s_thinking);
-            KeyModel[] keys = _model.KeysOf(BucketModel.Buckets[Draws.Next(BucketModel.Buckets.Count)]);
+            string bucket = BucketModel.Buckets[Draws.Next(BucketModel.Buckets.Count)];
+            KeyModel[] keys = _model.Ascends ? await AscendAsync(bucket) : _model.KeysOf(bucket);
 
             // Races need the same key at the same time.
             KeyModel key = keys[
@@ -54,6 +55,20 @@ internal sealed class BucketWorkload : Workload
             ];
             await Task.WhenAll(Enumerable.Range(0, Draws.Next(4) == 0 ? 3 : 1).Select(_ => StepAsync(key)));
         }
+    }
+
+    // Ranges are cut while the other clients write on both sides of the boundary.
+    private async Task<KeyModel[]> AscendAsync(string bucket)
+    {
+        await (
+            Draws.Next(8) switch
+            {
+                0 => CollectAsync(),
+                < 5 => _client.PutAsync(_model.Advance(bucket, 1)[^1], NewContent(), isHeld: false),
+                _ => Task.CompletedTask,
+            }
+        );
+        return _model.Advance(bucket, 0);
     }
 
     private async Task StepAsync(KeyModel key)

@@ -322,31 +322,8 @@ internal static class NamedScenarios
                 (FaultKind.SlowNetwork, 1)
             ),
         },
-        new Scenario
-        {
-            Name = "s3",
-            S3Gateways = 2,
-            LockShare = 0,
-            SnapshotShare = 0,
-            UpgradeShare = 0,
-            Clients = 1,
-            Volumes = 0,
-            Objects = 2,
-            Duration = TimeSpan.FromSeconds(20),
-            FaultInterval = TimeSpan.FromSeconds(2),
-            Faults = Mix(
-                (FaultKind.ClockStep, 5),
-                (FaultKind.ClockLeap, 1.5),
-                (FaultKind.CrashClient, 5),
-                (FaultKind.Pause, 3),
-                (FaultKind.CrashOsd, 2),
-                (FaultKind.CrashAtEffect, 2),
-                (FaultKind.Partition, 2),
-                (FaultKind.BreakConnections, 2),
-                (FaultKind.SlowNetwork, 2),
-                (FaultKind.PoolSplit, 1)
-            ),
-        },
+        S3Scenarios.Shared,
+        S3Scenarios.Ascending,
         GatewayScenarios.Gateways,
         GatewayScenarios.ReadOnly,
         TargetScenario.Mix,

@@ -32,7 +32,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
     public void Work(FaultPlan plan)
     {
         Array.ForEach(cluster.Osds, osd => osd.Submitted += _space.OnSubmitted);
-        var buckets = new BucketModel();
+        var buckets = new BucketModel(cluster.Scenario.S3KeysAscend);
         BucketNode[] gateways = StartS3Gateways(buckets);
         SnapshotNode? snapshots = StartSnapshots();
         ClientNode[] clients =

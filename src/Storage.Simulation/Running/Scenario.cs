@@ -211,6 +211,9 @@ public sealed record Scenario
     /// formats.</summary>
     public int S3Gateways { get; init; }
 
+    /// <summary>Whether the clients of the S3 gateways write ascending keys, so that ranges are cut.</summary>
+    public bool S3KeysAscend { get; init; }
+
     /// <summary>Block gateways that serve one volume through the real core, while an operator attaches and detaches it.
     /// Only without upgrades: attachments need the newest formats.</summary>
     public int BlockGateways { get; init; }
@@ -459,6 +462,7 @@ public sealed record Scenario
             ("sites", Sites),
             ("mirrors", Mirrors),
             ("s3_gateways", S3Gateways),
+            ("s3_keys_ascend", S3KeysAscend ? 1 : 0),
             ("block_gateways", BlockGateways),
             ("helper_loops", HelperLoops),
             ("target_hosts", TargetHosts),
@@ -527,6 +531,7 @@ public sealed record Scenario
             "guests" => this with { Guests = (int)number },
             "cloners" => this with { Cloners = (int)number },
             "s3_gateways" => this with { S3Gateways = (int)number },
+            "s3_keys_ascend" => this with { S3KeysAscend = number != 0 },
             "block_gateways" => this with { BlockGateways = (int)number },
             "helper_loops" => this with { HelperLoops = (int)number },
             "target_hosts" => this with { TargetHosts = (int)number },
