@@ -241,6 +241,10 @@ public static class FormatLevel
     /// these shards for such keys again.</summary>
     public const byte S3CutRanges = NamedLosses;
 
+    /// <summary>S3's chunks in erasure-coded pools may have up to 16 MiB; older gateways expect 8 MiB at most.
+    /// </summary>
+    public const byte S3LargeChunks = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

@@ -50,7 +50,8 @@ public sealed record S3Options
     /// to list them all. Default 64.</summary>
     public int MostRangeShards { get; init; } = 64;
 
-    /// <summary>Bytes per data object of the cluster, 64 KiB to 8 MiB. Default 4 MiB.</summary>
+    /// <summary>Bytes per data object of the cluster, 64 KiB to 8 MiB. Default 4 MiB. In an erasure-coded pool it is
+    /// what each data shard gets, up to 16 MiB and a 32nd of <see cref="MemoryBytes"/> for the object.</summary>
     public int ChunkBytes { get; init; } = 4 << 20;
 
     /// <summary>An upload of more bytes counts as a stream: it leaves no heat, and starts in the slow tier of a pool

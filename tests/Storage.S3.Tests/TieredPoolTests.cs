@@ -160,9 +160,11 @@ public sealed class TieredPoolTests : IAsyncLifetime
     [Fact]
     public async Task ChunksAreWholeStripesOfTheCodedTier()
     {
-        AddTier(layout: new StripeLayout(3, 2, 4096));
-        await _client.WriteAsync(Bucket, "k", Chunk);
-        Assert.Equal(2, _world.Cluster.Names(DataPool).Length);
+        AddTier(layout: new StripeLayout(3, 2, 20 << 10));
+        await _client.WriteAsync(Bucket, "fits", 3 * (60 << 10));
+        Assert.Single(_world.Cluster.Names(DataPool));
+        await _client.WriteAsync(Bucket, "k", 3 * Chunk);
+        Assert.Equal(3, _world.Cluster.Names(DataPool).Length);
     }
 
     [Fact]

@@ -25,12 +25,12 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
 
     private DataUsage Use { get; init; }
 
-    /// <summary>The bytes of data in one stripe of an erasure-coded pool, or of its slowest such tier; 0 if it has only
-    /// copies. A write of whole stripes needs no old blocks for its parity, and pads none.</summary>
-    internal int StripeBytes =>
-        OpenTiers.LastOrDefault(tier => tier.Layout is not null)?.Layout is { } layout
-            ? layout.DataShards * layout.UnitBytes
-            : 0;
+    /// <summary>The code of an erasure-coded pool, or of its slowest such tier; null if it has only copies.</summary>
+    internal StripeLayout? Code => OpenTiers.LastOrDefault(tier => tier.Layout is not null)?.Layout;
+
+    /// <summary>The bytes of data in one stripe of its <see cref="Code"/>, or 0. A write of whole stripes needs no old
+    /// blocks for its parity, and pads none.</summary>
+    internal int StripeBytes => Code is { } code ? code.DataShards * code.UnitBytes : 0;
 
     /// <summary>Whether its objects move between tiers by their use. A pool that only changes its redundancy has two
     /// tiers for a while, of which one drains.</summary>

@@ -1,4 +1,6 @@
+using System.Numerics;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.S3.Backend;
@@ -57,6 +59,12 @@ internal sealed class DataPiece(BufferSegment bytes, OperationResult? result) : 
 /// <param name="Sources">Where data is that is being imported.</param>
 internal sealed record ObjectData(Pool Pool, MemoryBudget Memory, S3Options Options, ImportSources Sources)
 {
+    // With a cipher's tags, a chunk has to fit into one message and one answer of an OSD.
+    private const int LargestChunk = BufferPool.LargestBuffer - (128 << 10);
+
+    // The memory holds at least so many chunks of a code.
+    private const int FewestChunks = 32;
+
     /// <summary>The same for work that no reader waits for: it leaves no heat, and what it writes starts in the slow
     /// tier.</summary>
     internal ObjectData Cold => this with { Pool = Pool.For(DataUsage.Stream) };
@@ -71,6 +79,25 @@ internal sealed record ObjectData(Pool Pool, MemoryBudget Memory, S3Options Opti
     /// <exception cref="Protocol.S3Exception">The bucket's pool takes no data.</exception>
     internal ValueTask<long> PoolForAsync(BucketRecord bucket, StorageClass storage, CancellationToken cancellation) =>
         storage.Pool == 0 ? BucketPools.ChooseAsync(Pool, bucket, cancellation) : new(storage.Pool);
+
+    /// <summary>Bytes of a new segment's chunks in a pool: whole stripes if one fits, and whole blocks of a cipher. A
+    /// code spreads a chunk over its data shards, and each disk should get as much for its seek as with
+    /// copies.</summary>
+    /// <param name="poolId">The pool; 0 for the gateways' own.</param>
+    internal int ChunkOf(long poolId)
+    {
+        Pool pool = Pool.At(poolId);
+        long most = Options.ChunkBytes;
+        if (pool.Code is { } code && pool.Client.Map?.Level >= FormatLevel.S3LargeChunks)
+        {
+            long affordable = 1L << BitOperations.Log2((ulong)Memory.Total / FewestChunks); // as buffers come
+            most = Math.Max(most, Math.Min(most * code.DataShards, Math.Min(affordable, LargestChunk)));
+        }
+
+        int stripe = pool.StripeBytes;
+        int unit = stripe > 0 && stripe <= most ? stripe : SegmentCipher.BlockBytes;
+        return (int)(most / unit * unit);
+    }
 
     /// <summary>The pieces of chunks that a range of an object consists of, one for each chunk.</summary>
     /// <param name="bucketId">The bucket.</param>

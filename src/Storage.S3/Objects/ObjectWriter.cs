@@ -38,15 +38,6 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
             Key = secret is null ? null : SegmentCipher.NewKey(secret),
         };
 
-    /// <summary>Bytes of a new segment's chunks in a pool: whole stripes if one fits, and whole blocks of a
-    /// cipher.</summary>
-    internal static int ChunkOf(S3Options options, Pool pool)
-    {
-        int stripe = pool.StripeBytes;
-        int unit = stripe > 0 && stripe <= options.ChunkBytes ? stripe : SegmentCipher.BlockBytes;
-        return options.ChunkBytes / unit * unit;
-    }
-
     /// <summary>Makes a segment with a new id, to be written.</summary>
     /// <param name="secret">What its data is encrypted with, or null for plain data.</param>
     /// <param name="pool">The pool of its data; 0 for the gateways' own.</param>
@@ -55,7 +46,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
         {
             Id = RandomText.Hex(24),
             Size = -1,
-            Chunk = ChunkOf(data.Options, data.Pool.At(pool)),
+            Chunk = data.ChunkOf(pool),
             Pool = pool,
             Key = secret is null ? null : SegmentCipher.NewKey(secret),
         };

@@ -119,42 +119,75 @@ internal sealed class StorageClassMover(BucketIndex index, ObjectData data, Time
             Pool = target.Pool,
             IsSmall = false,
             Content = default,
-            Chunk = source.IsSmall ? ObjectWriter.ChunkOf(data.Options, data.Pool.At(target.Pool)) : source.Chunk,
+            Chunk = data.ChunkOf(target.Pool),
         };
 
-    // Tags of encrypted data lie behind it in each chunk, and go along.
     private async ValueTask CopyAsync(BucketRecord bucket, Segment source, Segment to, CancellationToken cancellation)
     {
-        for (long chunk = 0; chunk < to.Chunks; chunk++)
+        for (long offset = 0; offset < to.Size; offset += to.Chunk)
         {
-            int length = (int)Math.Min(to.Chunk, to.Size - (chunk * to.Chunk));
-            length += to.Key is null ? 0 : SegmentCipher.TagsOf(length);
-            using var write = new PooledOperation();
-            await data.Memory.TakeAsync(length, cancellation);
+            int count = (int)Math.Min(to.Chunk, to.Size - offset);
+            await data.Memory.TakeAsync(count, cancellation);
             try
             {
-                if (source.IsSmall)
-                {
-                    write.Value.AddData(OperationCode.WriteFull, 0, source.Content.Span);
-                }
-                else
-                {
-                    using OperationResult read = await Chunks.ReadAsync(
-                        data.Pool.At(source.Pool),
-                        Chunks.Name(bucket.Id, source.Id, chunk),
-                        cancellation,
-                        (0, length)
-                    );
-                    write.Value.AddData(OperationCode.WriteFull, 0, read.AllData);
-                }
-
-                string name = Chunks.Name(bucket.Id, to.Id, chunk);
-                (await data.Pool.At(to.Pool).ExecuteAsync(name, write.Value, cancellation)).ThrowUnlessOk(name);
+                DataPlace place = data.PlaceOf(bucket.Id, to, to.Size, offset, count, null);
+                await (
+                    source.IsSmall
+                        ? WriteSmallAsync(source, place, cancellation)
+                        : CopyChunkAsync(bucket, source, place, cancellation)
+                );
             }
             finally
             {
-                data.Memory.Give(length);
+                data.Memory.Give(count);
             }
+        }
+    }
+
+    private static async ValueTask WriteSmallAsync(Segment small, DataPlace to, CancellationToken cancellation)
+    {
+        using var write = new PooledOperation();
+        write.Value.AddData(OperationCode.WriteFull, 0, small.Content.Span);
+        (await to.Pool.ExecuteAsync(to.Name, write.Value, cancellation)).ThrowUnlessOk(to.Name);
+    }
+
+    // The new chunk may have another size than the old ones. A cipher numbers its blocks through the whole segment, so
+    // they and their tags, which lie behind the data of each chunk, are only put together anew. That needs no key.
+    private async ValueTask CopyChunkAsync(
+        BucketRecord bucket,
+        Segment source,
+        DataPlace to,
+        CancellationToken cancellation
+    )
+    {
+        var reads = new List<OperationResult>();
+        try
+        {
+            foreach (
+                DataPlace from in data.Pieces(bucket.Id, [source with { Key = null }], to.ChunkStart, to.Count, null)
+            )
+            {
+                (long, int) bytes = (from.Start, from.Count);
+                (long, int) ofTags = (
+                    SegmentCipher.TagAt(from.ChunkLength, from.Start),
+                    SegmentCipher.TagsOf(from.Count)
+                );
+                reads.Add(
+                    await Chunks.ReadAsync(
+                        from.Pool,
+                        from.Name,
+                        cancellation,
+                        source.Key is null ? [bytes] : [bytes, ofTags]
+                    )
+                );
+            }
+
+            byte[] tags = source.Key is null ? [] : [.. reads.SelectMany(read => read.DataOf(1).Span.ToArray())];
+            await ObjectData.WriteAsync(to, reads.Select(read => read.DataOf(0)), tags, cancellation);
+        }
+        finally
+        {
+            reads.ForEach(read => read.Dispose());
         }
     }
 }
