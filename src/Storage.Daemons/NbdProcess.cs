@@ -28,6 +28,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
 {
     private static readonly TimeSpan s_lastWrites = TimeSpan.FromSeconds(3);
 
+    private readonly GatewayMemory _memory = GatewayMemory.Of(context);
     private readonly ConcurrentBag<NbdGuard> _callGuards = [];
     private readonly DroppedClients _dropped = new(TimeProvider.System);
     private FaultSocket? _faults;
@@ -244,7 +245,8 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
                 settings.KeyFolder is null && settings.KeyCommand is null
                     ? null
                     : new VolumeKeys(settings.KeyFolder, settings.KeyCommand),
-            RequestMemoryBytes = settings.RequestMemory ?? RequestMemory.DefaultBytes,
+            RequestMemoryBytes = settings.RequestMemory ?? _memory.RequestBytes,
+            CacheBytes = _memory.CacheBytes,
             Warn = context.Warn,
         };
 

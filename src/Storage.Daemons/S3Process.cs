@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Daemons.Gateways;
 using Storage.Daemons.Web;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
@@ -38,6 +39,13 @@ public sealed class S3Process(
     /// </summary>
     public int Loops { get; init; } = 1;
 
+    /// <summary>The bytes for objects' data that the operator has named; null for those of
+    /// <see cref="GatewayMemory"/>.</summary>
+    public long? MemoryBytes { get; init; }
+
+    /// <summary>The connections that the operator has named; null for as many as suit the memory.</summary>
+    public int? MostConnections { get; init; }
+
     /// <summary>What a gateway's folder says of its settings.</summary>
     public static S3Options OptionsOf(DaemonFile file, string? domain = null) =>
         new()
@@ -50,7 +58,12 @@ public sealed class S3Process(
     /// <inheritdoc/>
     public async Task StartAsync(CancellationToken cancellation)
     {
-        S3Options options = settings ?? OptionsOf(file);
+        long memory = MemoryBytes ?? GatewayMemory.Of(context).S3Bytes;
+        S3Options options = (settings ?? OptionsOf(file)) with
+        {
+            MemoryBytes = memory,
+            MostConnections = MostConnections ?? GatewayMemory.S3ConnectionsFor(memory),
+        };
         if (options.Certificate is null && !context.Home.ServesPlain(options.Listen))
         {
             options = options with { Certificate = context.Home.Certificate ?? ClustersCertificate(options.Listen) };
@@ -76,6 +89,7 @@ public sealed class S3Process(
             Metrics = (page, _) =>
             {
                 gateway.WriteMetrics(page, asCeph: false);
+                page.Gauge("storage_s3_memory_limit_bytes", "What requests may hold of objects' data").Add(memory);
                 page.Gauge("storage_gateway_loops", "Loops that it may use").Add(Loops);
                 return _session.Thread.InvokeAsync(async () =>
                 {

@@ -36,6 +36,7 @@ public sealed class GatewayCore : IVolumeProvider
         GatewayCore? first = loop is { Number: > 0 } ? loop.All.First.Core : null;
         Registry = first?.Registry.CreateBranch(store, loop!.Number, loop.Thread.Calls, loop.All.First.Thread.Calls)
             ?? store.Openers.CreateGateway(options.Name, options.Address);
+        Registry.CacheBytes = options.CacheBytes;
         Registry.Warning += options.Warn;
         Meters = first?.Meters ?? new VolumeMeters(store.Client, store.Time);
         var idle = new IdleWatch(store.Time, s_idleAfter, Reactor.BufferPool.Shared.Trim);

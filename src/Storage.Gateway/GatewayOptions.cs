@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Volumes;
 
 namespace Storage.Gateway;
 
@@ -7,6 +8,9 @@ namespace Storage.Gateway;
 /// start, and at most 256 bytes.</param>
 public sealed record GatewayOptions(string Name)
 {
+    /// <summary>What <see cref="CacheBytes"/> is unless it is set.</summary>
+    public const long DefaultCacheBytes = VolumeGateway.DefaultCacheBytes;
+
     /// <summary>Where other machines reach the gateway, as HOST:PORT. A refused connection there proves that it has
     /// ended. Empty, the default, if there is no such address.</summary>
     public string Address { get; init; } = "";
@@ -33,6 +37,9 @@ public sealed record GatewayOptions(string Name)
     /// <summary>The bytes of <see cref="GatewayCore.Memory"/>, at least <see cref="RequestMemory.LeastBytes"/>.
     /// </summary>
     public long RequestMemoryBytes { get; init; } = RequestMemory.DefaultBytes;
+
+    /// <summary>The bytes that the caches of all volumes share.</summary>
+    public long CacheBytes { get; init; } = DefaultCacheBytes;
 
     /// <summary>Takes what deserves a warning in the log; called on the loop.</summary>
     public Action<string> Warn { get; init; } = static _ => { };

@@ -26,7 +26,8 @@ internal static class NbdVerbs
         {
             Description =
                 "What the requests of all clients may hold together, at least "
-                + $"{Amount.Bytes(Gateway.RequestMemory.LeastBytes)}; more wait. Default 1 GiB.",
+                + $"{Amount.Bytes(Gateway.RequestMemory.LeastBytes)}; more wait. Default 1 GiB, on a large node a 64th "
+                + "of its memory up to 4 GiB.",
         };
         var socket = new Option<string?>("--socket")
         {

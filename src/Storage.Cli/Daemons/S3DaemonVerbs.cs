@@ -19,7 +19,9 @@ internal static class S3DaemonVerbs
         Option<string?> domain = Domain();
         var memory = new Option<string?>("--memory")
         {
-            Description = "Objects' data that all requests hold together; default 256MiB.",
+            Description =
+                "Objects' data that all requests hold together; default 256MiB, on a large node a 32nd of its "
+                + "memory up to 4GiB.",
             HelpName = "SIZE",
         };
         var small = new Option<string?>("--small-objects")
@@ -31,7 +33,7 @@ internal static class S3DaemonVerbs
         };
         var connections = new Option<int?>("--connections")
         {
-            Description = "Connections served at once, 1 and up; default 1000.",
+            Description = "Connections served at once, 1 and up; default one for each MiB of --memory, 1000 to 4096.",
             HelpName = "N",
         };
         var websites = new Option<string?>("--website-domain")
@@ -91,16 +93,16 @@ internal static class S3DaemonVerbs
                         WebsiteDomain = run.Get(websites),
                         Webhooks = AddressesOf(webhooks.Name, run.Get(webhooks)),
                         IdentityProviders = AddressesOf(providers.Name, run.Get(providers)),
-                        MemoryBytes = run.Get(memory) is { } size
-                            ? Least("--memory", Amount.ParseBytes(size, ServiceCalls.Warn), 16 << 20)
-                            : options.MemoryBytes,
                         SmallObjectBytes = run.Get(small) is { } largest
                             ? SmallBytes(largest)
                             : options.SmallObjectBytes,
-                        MostConnections = run.Get(connections) is { } most
-                            ? (int)Least("--connections", most, 1)
-                            : options.MostConnections,
                     };
+                    long? bytes = run.Get(memory) is { } size
+                        ? Least("--memory", Amount.ParseBytes(size, ServiceCalls.Warn), 16 << 20)
+                        : null;
+                    int? mostConnections = run.Get(connections) is { } most
+                        ? (int)Least("--connections", most, 1)
+                        : null;
                     int loops = DaemonOptions.Loops(run);
                     return DaemonHost.RunAsync("s3", settings, context => new S3Process(
                         context,
@@ -111,6 +113,8 @@ internal static class S3DaemonVerbs
                     )
                     {
                         Loops = loops,
+                        MemoryBytes = bytes,
+                        MostConnections = mostConnections,
                     });
                 }
             );

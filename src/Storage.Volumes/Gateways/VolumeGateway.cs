@@ -17,6 +17,10 @@ public sealed class VolumeGateway
     private readonly Dictionary<long, ActivityReport> _reports = [];
     private readonly Dictionary<long, GuaranteeKeeper> _keepers = [];
     private readonly List<VolumeRegistration> _registrations = [];
+
+    /// <summary>What <see cref="CacheBytes"/> is unless it is set.</summary>
+    public const long DefaultCacheBytes = CacheMemory.OfGateway;
+
     private readonly VolumeStore _store;
     private readonly IObjectClient _client;
     private readonly TimeProvider _time;
@@ -72,6 +76,13 @@ public sealed class VolumeGateway
 
     /// <summary>The loop's clock.</summary>
     public TimeProvider Time => _time;
+
+    /// <summary>The bytes that the caches of its volumes share, on all its loops.</summary>
+    public long CacheBytes
+    {
+        get => CacheMemory.Budget;
+        set => CacheMemory.Budget = value;
+    }
 
     /// <summary>What the caches of its volumes share.</summary>
     internal CacheMemory CacheMemory { get; private init; } = new();
