@@ -15,8 +15,11 @@ public static class TierShare
     /// <param name="tier">The one that might be bounded.</param>
     /// <param name="other">Any pool of the map.</param>
     public static bool IsBoundedBy(ClusterMap map, PoolInfo tier, PoolInfo other) =>
-        map.Level >= FormatLevel.TierShares
-        && tier.Tiering is { } tiering
+        map.Level >= FormatLevel.TierShares && IsAboveCheaper(tier, other);
+
+    /// <summary>Whether two open tiers are of one pool, and the second is slower and takes less space.</summary>
+    public static bool IsAboveCheaper(PoolInfo tier, PoolInfo other) =>
+        tier.Tiering is { } tiering
         && tiering.IsOpen(tier.Id)
         && tiering.IsOpen(other.Id)
         && tiering.IndexOf(other.Id) > tiering.IndexOf(tier.Id)

@@ -58,6 +58,21 @@ public sealed class CopiesAboveCodeTests
         Assert.Equal(isBounded, Math.Round(heat.WithMoreFlash.DataShare, 3) == 0.18);
     }
 
+    [Theory]
+    [InlineData("hdd:3", null, 1)]
+    [InlineData("hdd:3", "0.3", 0.3)]
+    [InlineData("ssd:3", null, 0.18)]
+    public void FinishingAnUpgradeMovesNoCopiesIntoTheCodeUnasked(string fast, string? asked, double expected)
+    {
+        TierHarness cluster = new TierHarness(FormatLevel.TierShares - 1).Create(fast, "hdd:2+1");
+        cluster.Core.Change(draft => draft.SetConfiguration("global/" + KnownSettings.TierShareRatio.Name, asked));
+
+        var reply = (ChangeReply)cluster.Core.Admin("FinishUpgrade", new FinishUpgradeRequest()).Reply!;
+
+        Assert.Equal(expected, KnownSettings.TierShareRatio.In(cluster.Map));
+        Assert.Equal(expected == 1, reply.Message.Contains("config rm global", StringComparison.Ordinal));
+    }
+
     private static PoolCreateReply Create(TierHarness cluster, string deviceClass, uint data, uint parity, string use)
     {
         var request = new PoolCreateRequest

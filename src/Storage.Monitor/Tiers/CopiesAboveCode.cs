@@ -6,13 +6,13 @@ using PoolInfo = Storage.Cluster.PoolInfo;
 
 namespace Storage.Monitor.Tiers;
 
-/// <summary>Suggests a tier of copies on the same disks for a pool that keeps volumes in a code alone.</summary>
+/// <summary>Advises on a tier of copies that lies on the same disks as a code.</summary>
 internal static class CopiesAboveCode
 {
     private const int LeastCopies = 3;
 
-    /// <summary>The advice with its command; nothing if the pool is of another kind, if the copies would survive less
-    /// than the code, or if the command would be refused.</summary>
+    /// <summary>Suggests such a tier for a pool that keeps volumes in a code alone. Nothing if the pool is of another
+    /// kind, if the copies would survive less than the code, or if the command would be refused.</summary>
     public static IEnumerable<string> Suggest(ClusterMap map, PoolInfo owner)
     {
         if (
@@ -36,6 +36,33 @@ internal static class CopiesAboveCode
                     + $"on the same disks, run 'storage pool tier add {owner.Name} {spec}'.",
             ]
             : [];
+    }
+
+    /// <summary>Lifts the bound of such tiers in a draft that finishes an upgrade, if there are any and the operator
+    /// has set none. They would else begin to move their data unasked.</summary>
+    /// <returns>A sentence for the operator; null if nothing was set.</returns>
+    public static string? LeaveInPlace(MapDraft draft)
+    {
+        (ClusterMap map, Setting<double> ratio) = (draft.Base, KnownSettings.TierShareRatio);
+        string[] pools = [.. map.VisiblePools.Where(HasCopiesAboveCode).Select(pool => $"'{pool.Name}'")];
+        if (map.Level >= FormatLevel.TierShares || pools.Length == 0 || ratio.In(map, otherwise: 0) != 0)
+        {
+            return null;
+        }
+
+        draft.SetConfiguration($"global/{ratio.Name}", "1");
+        return $"The fast tier of {string.Join(", ", pools)} shares its disks with a slower one, and keeps all data "
+            + $"that fits. To keep only the busiest data there, run 'storage config rm global {ratio.Name}'";
+
+        bool HasCopiesAboveCode(PoolInfo owner) =>
+            map.TiersOf(owner)
+                .Any(tier =>
+                    map.TiersOf(owner)
+                        .Any(other =>
+                            TierShare.IsAboveCheaper(tier, other)
+                            && PoolPromise.OsdsOf(map.Crush, tier).Overlaps(PoolPromise.OsdsOf(map.Crush, other))
+                        )
+                );
     }
 
     private static bool IsAccepted(ClusterMap map, PoolInfo owner, TierSpec spec)

@@ -57,6 +57,7 @@ internal sealed class UpgradeVerb(MapLeader leader, Func<QuorumView> quorum, Ran
                     message += $". Down, and refused until they run this release: {string.Join(", ", down)}";
                 }
 
+                message += Tiers.CopiesAboveCode.LeaveInPlace(draft) is { } advice ? $". {advice}" : "";
                 draft.Log(EventLevel.Info, draft.Author, $"the upgrade is finished: {message}");
                 return Verdict.Drafted;
             },
