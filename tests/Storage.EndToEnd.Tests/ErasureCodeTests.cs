@@ -9,7 +9,7 @@ namespace Storage.EndToEnd.Tests;
 [Collection(ClusterCollection.Name)]
 public sealed class ErasureCodeTests(ClusterFixture cluster)
 {
-    private const int Bytes = 6 << 20;
+    private const int Bytes = 9 << 20; // two chunks of S3 in this code
 
     [Fact]
     public async Task AVolumeAndABucketGoOnWithoutOneOsdAndAreReadFromItsRecoveredShards()
