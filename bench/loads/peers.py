@@ -3,6 +3,7 @@ every write on three disks, or with parity on four, before it answers."""
 import glob
 import json
 import os
+import re
 import secrets
 import shutil
 import socket
@@ -216,4 +217,57 @@ class Minio(Peer):
         self.bucket |= {"s3_access_key": "bench", "s3_secret_key": secret}
 
 
-ALL = (Vitastor, Ceph, Minio)
+class Seaweed(Peer):
+    """A master, three volume servers that each get every write, and a filer with its S3 gateway. Its buckets ask for
+    fsync."""
+
+    name = "SeaweedFS"
+    has_volume = False
+    has_bucket = True
+    GRPC = 50  # each server's second port is so much higher than its first
+
+    def is_installed(self) -> bool:
+        return shutil.which("weed") is not None
+
+    def set_up(self) -> None:
+        master, filer, gateway = self.port, self.port + 4, self.port + 5
+        self.serve("master", master, "-mdir", "-peers=none", "-telemetry=false", "-volumeSizeLimitMB=1024")
+        for port in range(master + 1, master + 4):
+            self.serve("volume", port, "-dir", f"-master={self.address(master)}", "-max=100")
+        secret = secrets.token_hex(16)
+        user = {"name": "bench", "credentials": [{"accessKey": "bench", "secretKey": secret}]}
+        with open(f"{self.folder}/s3.json", "w") as file:
+            json.dump({"identities": [user | {"actions": ["Admin", "Read", "Write", "List"]}]}, file)
+        self.serve(
+            *("filer", filer, "-defaultStoreDir", f"-master={self.address(master)}", "-defaultReplicaPlacement=002"),
+            *("-s3", f"-s3.config={self.folder}/s3.json", "-s3.ip.bind=127.0.0.1", "-s3.port.iceberg=0"),
+            *(f"-s3.port={gateway}", f"-s3.port.grpc={gateway + self.GRPC}"),
+            *(f"-localSocket={self.folder}/filer.sock", f"-s3.localSocket={self.folder}/s3.sock"),
+        )
+        self.wait_for_port(gateway)
+        servers = (master, filer)
+        self.wait_for("three volume servers", lambda: self.shell("volume.list", *servers).count("DataNode 127") >= 6)
+        rule = self.shell("fs.configure -locationPrefix=/buckets/ -replication=002 -fsync -apply", *servers)
+        if not re.search(r'"fsync":\s+true', rule):
+            raise SystemExit(f"{self.name} has not taken the rule for its buckets:\n{rule}")
+        self.bucket = {"s3": f"http://127.0.0.1:{gateway}", "s3_region": "us-east-1"}
+        self.bucket |= {"s3_access_key": "bench", "s3_secret_key": secret}
+
+    def address(self, port: int) -> str:
+        return f"127.0.0.1:{port}.{port + self.GRPC}"
+
+    def serve(self, role: str, port: int, folder_option: str, *options: str) -> None:
+        folder = f"{self.folder}/{role}{port}"
+        os.mkdir(folder)
+        self.spawn(
+            *("weed", "-logtostderr", role, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"{folder_option}={folder}"),
+            *(f"-port={port}", f"-port.grpc={port + self.GRPC}", *options),
+        )
+        self.wait_for_port(port)
+
+    def shell(self, line: str, master: int, filer: int) -> str:
+        command = ["weed", "shell", f"-master={self.address(master)}", f"-filer={self.address(filer)}"]
+        return subprocess.run(command, input=line, capture_output=True, text=True, timeout=PATIENCE, check=True).stdout
+
+
+ALL = (Vitastor, Ceph, Minio, Seaweed)

@@ -22,6 +22,7 @@ LOOKS = 4  # in a second, at a system that writes back
 IDLE_BYTES = 256 * KIB  # an idle system writes less between two looks
 UPLOAD_PAUSE = 2  # seconds
 UPLOADED_GIB = 1.25  # in one turn of the question "uploads"
+MEBIBYTE_OBJECTS = 256  # that one turn of the question "mebibytes" puts, and reads again and again
 YOUNG = 5  # seconds
 WARM = 25  # seconds
 
@@ -172,6 +173,16 @@ def small_objects(verb: str, system: System, seconds: float) -> Figures:
     return {f"S3 {verb.upper()} of 4 KiB, /s": s3.run(s3_program(), system.bucket, seconds=seconds, **options)["iops"]}
 
 
+def put_mebibytes(system: System, _: int) -> Figures:
+    result = s3.run(s3_program(), system.bucket, load="fill", bucket="mebibytes", bytes=MIB, objects=MEBIBYTE_OBJECTS)
+    return {"S3 PUT of 1 MiB, MB/s": result["mb_s"]}
+
+
+def get_mebibytes(system: System, seconds: int) -> Figures:
+    options = {"load": "get", "bucket": "mebibytes", "objects": MEBIBYTE_OBJECTS, "seconds": seconds}
+    return {"S3 GET of 1 MiB, MB/s": s3.run(s3_program(), system.bucket, **options)["mb_s"]}
+
+
 def large_objects(system: System, _: int) -> Figures:
     """16 uploads at once, to the same keys in each turn."""
     result = s3.run(s3_program(), system.bucket, load="fill", bucket="large", bytes=64 << 20, objects=16)
@@ -248,6 +259,10 @@ QUESTIONS: dict[str, tuple[str, list[Load]]] = {
     "objects": (
         "How fast are small S3 objects?",
         [Load(functools.partial(small_objects, verb), has_bucket) for verb in ("put", "get")],
+    ),
+    "mebibytes": (
+        "How fast are S3 objects of 1 MiB?",
+        [Load(put_mebibytes, has_bucket), Load(get_mebibytes, has_bucket)],
     ),
     "uploads": (
         "How fast and how fair are large S3 uploads?",
