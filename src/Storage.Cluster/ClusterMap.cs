@@ -44,6 +44,7 @@ public sealed class ClusterMap
             Monitors = from.Monitors;
             PgTemp = from.PgTemp;
             UpmapItems = from.UpmapItems;
+            UpmapPrimaries = from.UpmapPrimaries;
             Blocklist = from.Blocklist;
             EndedFences = from.EndedFences;
             Configuration = from.Configuration;
@@ -60,6 +61,7 @@ public sealed class ClusterMap
         (_whole, _withoutTrash, _mappings) = (whole, this, whole._mappings);
         PgTemp = PgTemp.RemoveRange(PgTemp.Keys.Where(group => !pools.ContainsKey(group.Pool)));
         UpmapItems = UpmapItems.RemoveRange(UpmapItems.Keys.Where(group => !pools.ContainsKey(group.Pool)));
+        UpmapPrimaries = UpmapPrimaries.RemoveRange(UpmapPrimaries.Keys.Where(group => !pools.ContainsKey(group.Pool)));
     }
 
     /// <summary>Identity of the cluster.</summary>
@@ -102,6 +104,11 @@ public sealed class ClusterMap
     /// <summary>Exceptions to CRUSH.</summary>
     public ImmutableDictionary<PgId, (OsdId From, OsdId To)[]> UpmapItems { get; private init; } =
         ImmutableDictionary<PgId, (OsdId From, OsdId To)[]>.Empty;
+
+    /// <summary>Exceptions to CRUSH's order: the member that comes first in a PG's up set. An entry has no effect while
+    /// its OSD is not in that set.</summary>
+    public ImmutableDictionary<PgId, OsdId> UpmapPrimaries { get; private init; } =
+        ImmutableDictionary<PgId, OsdId>.Empty;
 
     /// <summary>Clients and owners of locks that are fenced. Entries end by the clock that the monitors keep in common:
     /// milliseconds since 1970 UTC as they counted them, whatever their machines' clocks said since.</summary>
@@ -296,7 +303,7 @@ public sealed class ClusterMap
         return known.Groups[group.Seed] ??= Placement.Compute(this, _pools[group.Pool], known.Placement, group);
     }
 
-    /// <summary>The OSDs that a PG would have if all were up.</summary>
+    /// <summary>The OSDs that a PG would have if all were up, without regard to <see cref="UpmapPrimaries"/>.</summary>
     /// <param name="group">The PG; the map must contain it.</param>
     public OsdId[] AssignedTo(PgId group)
     {
@@ -367,7 +374,8 @@ public sealed class ClusterMap
             );
         }
 
-        bool isAlike = changed.Count == 0 && increment.PgTemp.Count == 0 && increment.UpmapItems.Count == 0;
+        bool isAlike =
+            changed.Count + increment.PgTemp.Count + increment.UpmapItems.Count + increment.UpmapPrimaries.Count == 0;
         foreach ((long id, PoolMappings? known) in before._mappings)
         {
             if (known is null || !_pools.TryGetValue(id, out PoolInfo? pool) || !known.Placement.Fits(pool))
@@ -401,7 +409,11 @@ public sealed class ClusterMap
 
         // Exceptions may name any OSD; there are few of them.
         foreach (
-            PgId group in before.PgTemp.Keys.Concat(PgTemp.Keys).Concat(before.UpmapItems.Keys).Concat(UpmapItems.Keys)
+            PgId group in before
+                .PgTemp.Keys.Concat(PgTemp.Keys)
+                .Concat(before.UpmapItems.Keys)
+                .Concat(UpmapItems.Keys)
+                .Concat(increment.UpmapPrimaries.Keys)
         )
         {
             if (
@@ -490,11 +502,15 @@ public sealed class ClusterMap
         ImmutableDictionary<PgId, (OsdId From, OsdId To)[]> upmap = UpmapItems
             .SetItems(increment.UpmapItems.Where(entry => entry.Value.Length > 0))
             .RemoveRange(increment.UpmapItems.Where(entry => entry.Value.Length == 0).Select(entry => entry.Key));
+        ImmutableDictionary<PgId, OsdId> primaries = UpmapPrimaries
+            .SetItems(increment.UpmapPrimaries.Where(entry => entry.Value.IsSome))
+            .RemoveRange(increment.UpmapPrimaries.Where(entry => !entry.Value.IsSome).Select(entry => entry.Key));
         if (increment.RemovedPools.Count > 0 || increment.Pools.Exists(pool => pool.PgCount == 0))
         {
             bool IsGone(PgId group) => pools.GetValueOrDefault(group.Pool) is not { PgCount: > 0 };
             temp = temp.RemoveRange(temp.Keys.Where(IsGone));
             upmap = upmap.RemoveRange(upmap.Keys.Where(IsGone));
+            primaries = primaries.RemoveRange(primaries.Keys.Where(IsGone));
         }
 
         ClusterMap next = new(this, osds, pools, increment.Crush is null ? Crush : CrushMap.Decode(increment.Crush))
@@ -506,6 +522,7 @@ public sealed class ClusterMap
             Monitors = increment.Monitors is null ? Monitors : [.. increment.Monitors.OrderBy(monitor => monitor.Id)],
             PgTemp = temp,
             UpmapItems = upmap,
+            UpmapPrimaries = primaries,
             Blocklist = Blocklist.SetItems(increment.Blocklisted).RemoveRange(increment.Unblocklisted),
             EndedFences = EndedFences.After(
                 Level >= FormatLevel.EndedFences ? increment.Unblocklisted.Count(Blocklist.ContainsKey) : 0,
@@ -604,6 +621,11 @@ public sealed class ClusterMap
             writer.WriteUInt32(EndedFences.Count);
         }
 
+        if (form >= FormatLevel.UpmapPrimaries)
+        {
+            MapCodec.WritePrimaries(writer, UpmapPrimaries);
+        }
+
         return writer.ToArray();
     }
 
@@ -661,6 +683,12 @@ public sealed class ClusterMap
         MapLineage lineage = form >= FormatLevel.SickDisks ? MapLineage.Decode(ref reader) : MapLineage.None;
         EndedFences ended =
             form >= FormatLevel.EndedFences ? new(new Epoch(reader.ReadUInt32()), reader.ReadUInt32()) : default;
+        var primaries = new Dictionary<PgId, OsdId>();
+        if (form >= FormatLevel.UpmapPrimaries)
+        {
+            MapCodec.ReadPrimaries(ref reader, primaries);
+        }
+
         MapCodec.ExpectEnd(in reader, form);
 
         return new ClusterMap(null, osds, pools, crush)
@@ -677,6 +705,7 @@ public sealed class ClusterMap
             Monitors = monitors,
             PgTemp = temp.ToImmutableDictionary(),
             UpmapItems = upmap.ToImmutableDictionary(),
+            UpmapPrimaries = primaries.ToImmutableDictionary(),
             Blocklist = blocklist.ToImmutable(),
             EndedFences = ended,
             Configuration = configuration.ToImmutable(),

@@ -48,6 +48,9 @@ public sealed class ClusterMapIncrement
     /// <summary>Exceptions to CRUSH: pairs (from, to); an empty array ends them.</summary>
     public Dictionary<PgId, (OsdId From, OsdId To)[]> UpmapItems { get; } = [];
 
+    /// <summary>Members that are to come first in their PGs' up sets; <see cref="OsdId.None"/> ends that.</summary>
+    public Dictionary<PgId, OsdId> UpmapPrimaries { get; } = [];
+
     /// <summary>Clients and owners of locks fenced, or fenced for another time.</summary>
     public Dictionary<ulong, Fence> Blocklisted { get; } = [];
 
@@ -134,6 +137,11 @@ public sealed class ClusterMapIncrement
             writer.WriteUInt64(Link.Parent);
             writer.WriteUInt64(Link.Hash);
             writer.WriteBoolean(Link.BeginsBranch);
+        }
+
+        if (Level >= FormatLevel.UpmapPrimaries)
+        {
+            MapCodec.WritePrimaries(writer, UpmapPrimaries);
         }
     }
 
@@ -238,6 +246,11 @@ public sealed class ClusterMapIncrement
         if (form >= FormatLevel.SickDisks)
         {
             increment.Link = new LineageLink(reader.ReadUInt64(), reader.ReadUInt64(), reader.ReadBoolean());
+        }
+
+        if (form >= FormatLevel.UpmapPrimaries)
+        {
+            MapCodec.ReadPrimaries(ref reader, increment.UpmapPrimaries);
         }
 
         MapCodec.ExpectEnd(in reader, form);

@@ -194,6 +194,9 @@ public static class FormatLevel
     /// name a disk that fails.</summary>
     public const byte LeftPools = NamedLosses;
 
+    /// <summary>The map may name the primary of a PG, which older daemons would choose otherwise.</summary>
+    public const byte UpmapPrimaries = NamedLosses;
+
     /// <summary>Backups and <see cref="RetiredNames"/> note an epoch, which tells whose a backup is.</summary>
     public const byte BackupEpochs = NamedLosses;
 

@@ -134,6 +134,26 @@ internal static class MapCodec
         }
     }
 
+    internal static void WritePrimaries(WireWriter writer, IReadOnlyDictionary<PgId, OsdId> entries)
+    {
+        writer.WriteInt32(entries.Count);
+        foreach ((PgId group, OsdId primary) in entries.OrderBy(entry => entry.Key))
+        {
+            writer.WriteInt64(group.Pool);
+            writer.WriteUInt32(group.Seed);
+            writer.WriteInt32(primary.Value);
+        }
+    }
+
+    internal static void ReadPrimaries(ref WireReader reader, Dictionary<PgId, OsdId> entries)
+    {
+        for (int i = reader.ReadCount(16); i > 0; i--)
+        {
+            var group = new PgId(reader.ReadInt64(), reader.ReadUInt32());
+            entries[group] = new OsdId(reader.ReadInt32());
+        }
+    }
+
     internal static void WriteUpmap(
         WireWriter writer,
         IEnumerable<KeyValuePair<PgId, (OsdId From, OsdId To)[]>> entries

@@ -75,6 +75,12 @@ public static class Placement
     internal static PgMapping Compute(ClusterMap map, PoolInfo pool, PoolPlacement placement, PgId group)
     {
         OsdId[] up = KeepUp(map, pool.Id, Assign(map, pool, placement, group, stackalloc int[MostCopies]));
+        if (map.UpmapPrimaries.TryGetValue(group, out OsdId primary) && Array.IndexOf(up, primary) is > 0 and var at)
+        {
+            Array.Copy(up, 0, up, 1, at);
+            up[0] = primary;
+        }
+
         if (!map.PgTemp.TryGetValue(group, out OsdId[]? temp))
         {
             return new PgMapping(up, up);
@@ -85,15 +91,20 @@ public static class Placement
     }
 
     /// <summary>The exceptions by which a client finds the acting sets, if it does not know that sick OSDs are left out
-    /// of pools.</summary>
+    /// of pools, nor that the map may name primaries.</summary>
     internal static IEnumerable<KeyValuePair<PgId, OsdId[]>> SpellOut(ClusterMap map) =>
-        map.PgTemp.SetItems(
-            from pool in map.SickMarks.Keys.Where(map.IsUp).SelectMany(map.PoolsWithout).Distinct()
-            from seed in Enumerable.Range(0, map.FindPool(pool)?.PgCount ?? 0)
-            let id = new PgId(pool, (uint)seed)
-            where map.AssignedTo(id).Concat(map.PgTemp.GetValueOrDefault(id) ?? []).Any(osd => map.IsLeftOut(osd, pool))
-            select KeyValuePair.Create(id, map.Locate(id).Acting)
-        );
+        map
+            .PgTemp.SetItems(
+                from pool in map.SickMarks.Keys.Where(map.IsUp).SelectMany(map.PoolsWithout).Distinct()
+                from seed in Enumerable.Range(0, map.FindPool(pool)?.PgCount ?? 0)
+                let id = new PgId(pool, (uint)seed)
+                where
+                    map.AssignedTo(id)
+                        .Concat(map.PgTemp.GetValueOrDefault(id) ?? [])
+                        .Any(osd => map.IsLeftOut(osd, pool))
+                select KeyValuePair.Create(id, map.Locate(id).Acting)
+            )
+            .SetItems(map.UpmapPrimaries.Keys.Select(id => KeyValuePair.Create(id, map.Locate(id).Acting)));
 
     private static OsdId[] Serving(ClusterMap map, long pool, OsdId[] osds) =>
         Array.FindAll(osds, osd => map.IsUp(osd) && !map.IsLeftOut(osd, pool));

@@ -15,7 +15,12 @@ public static class PlacementChanges
         bool all = before is null || !ReferenceEquals(before.Crush, after.Crush) || OsdsDiffer(before, after);
         SortedSet<PgId> exceptions = all
             ? []
-            : [.. Differing(before!.PgTemp, after.PgTemp), .. Differing(before.UpmapItems, after.UpmapItems)];
+            :
+            [
+                .. Differing(before!.PgTemp, after.PgTemp),
+                .. Differing(before.UpmapItems, after.UpmapItems),
+                .. Differing(before.UpmapPrimaries, after.UpmapPrimaries),
+            ];
         foreach (PoolInfo pool in after.Pools)
         {
             IEnumerable<PgId> groups =
@@ -54,12 +59,11 @@ public static class PlacementChanges
         return false;
     }
 
-    // A map that follows another one shares the entries that it does not change.
-    private static IEnumerable<PgId> Differing<T>(ImmutableDictionary<PgId, T> old, ImmutableDictionary<PgId, T> now)
-        where T : class =>
+    // A map that follows another one shares the entries that it does not change, so arrays compare by reference.
+    private static IEnumerable<PgId> Differing<T>(ImmutableDictionary<PgId, T> old, ImmutableDictionary<PgId, T> now) =>
         ReferenceEquals(old, now)
             ? []
-            : old
-                .Keys.Concat(now.Keys)
-                .Where(group => !ReferenceEquals(old.GetValueOrDefault(group), now.GetValueOrDefault(group)));
+            : old.Where(entry => !now.Contains(entry))
+                .Concat(now.Where(entry => !old.Contains(entry)))
+                .Select(entry => entry.Key);
 }

@@ -73,6 +73,9 @@ public sealed record MonitorOptions
     /// expected to have identities of their own.</summary>
     public bool IsOnInstalledNode { get; init; }
 
+    /// <summary>The settings of the first map, if this monitor founds the cluster.</summary>
+    public IReadOnlyDictionary<string, string> FoundingSettings { get; init; } = MonitorPolicy.FoundingSettings;
+
     /// <summary>Raft entries after which the log is replaced by a snapshot.</summary>
     public int SnapshotEntries { get; init; } = 1000;
 

@@ -210,7 +210,8 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         await cluster.WaitHealthyAsync();
         await RefusedAsync("fast", "osd", "crush", "rule", "create-replicated", "none", "default", "osd", "fast");
 
-        // Copies on two of three OSDs can be uneven.
+        // Copies on two of three OSDs can be uneven. The balancer would even out a new pool at once.
+        await OkAsync("balancer", "off");
         await OkAsync("pool", "create", "uneven", "--size", "2", "--pg-num", "64", "--application", "object");
         await cluster.WaitHealthyAsync();
         double before = await WorstAsync("plan");
@@ -219,6 +220,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         double after = await WorstAsync("plan");
         Assert.True(after <= before && after <= 2, $"farthest from its share: {before} PGs, then {after}");
         await OkAsync("pool", "rm", "uneven", "--now", Sure);
+        await OkAsync("balancer", "on");
         await cluster.WaitHealthyAsync();
     }
 

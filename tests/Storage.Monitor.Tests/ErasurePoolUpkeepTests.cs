@@ -25,7 +25,7 @@ public sealed class ErasurePoolUpkeepTests
         Assert.True(plan.WorstBefore > 2);
         Assert.Equal(64.0 * pool.Size, plan.Shares.Sum(share => share.Share), 6);
 
-        core.Change(draft => MapLeader.DraftBalance(draft, plan));
+        core.Change(draft => plan.AddTo(draft));
 
         Assert.InRange(UpmapBalancer.Plan(core.Map, 0).WorstBefore, 0, 1);
         Assert.Equal(perHost, MostOnAHost(core, pool));
@@ -60,7 +60,7 @@ public sealed class ErasurePoolUpkeepTests
         }
 
         PoolInfo pool = Create(core, "4+2", groups: 64);
-        core.Change(draft => MapLeader.DraftBalance(draft, UpmapBalancer.Plan(core.Map, 1000)));
+        core.Change(draft => UpmapBalancer.Plan(core.Map, 1000).AddTo(draft));
 
         Assert.Empty(UpmapBalancer.Plan(core.Map, 1000).Moves);
         Assert.Equal(2, MostOnAHost(core, pool));

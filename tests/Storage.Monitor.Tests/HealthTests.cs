@@ -98,6 +98,7 @@ public sealed class HealthTests
             { "POOL_FULL", "pool 'p' holds 4000 bytes in 40 objects of 40" },
             { "POOL_NEARFULL", "pool 'p' holds 4000 bytes of 4200 in 40 objects" },
             { "POOL_NO_REDUNDANCY", "pool 'p' has size 1" },
+            { "POOL_UNEVEN_LOAD", "pool 'p' can use" },
             { "POOL_TOO_FEW_PGS", "pool 'p' has 4 pgs and should have" },
             { "TIER_DRAIN_NO_ROOM", "pool 'p' converts from 3 to 2+1: osd.0 needs" },
             { "TIER_DRAIN_STALLED", "a flag stops all moves: run 'storage osd unset norebalance'" },
@@ -786,6 +787,12 @@ public sealed class HealthTests
             case "POOL_NO_REDUNDANCY":
                 Set("size", "1");
                 break;
+            case "POOL_UNEVEN_LOAD":
+                Set("size", "1");
+                Set("pg_autoscale_mode", "on");
+                Set("target_size_ratio", "1");
+                Report("active+clean", bytes: 1L << 30);
+                break;
             case "POOL_TOO_FEW_PGS":
                 Set("pg_autoscale_mode", "warn");
                 Set("target_size_ratio", "1");
@@ -834,7 +841,8 @@ public sealed class HealthTests
         long scrubErrors = 0,
         long lost = 0,
         LostLog log = default,
-        long outdated = 0
+        long outdated = 0,
+        long bytes = 1000
     )
     {
         foreach (Storage.Cluster.OsdInfo osd in _core.Map.Osds.Where(osd => osd.IsUp))
@@ -853,7 +861,7 @@ public sealed class HealthTests
                         _core.Map.Locate(group).Acting,
                         PgVersion.Zero,
                         10,
-                        1000,
+                        bytes,
                         0,
                         0,
                         unfound,

@@ -104,6 +104,7 @@ public sealed class ClusterSimulationTests
     [InlineData("links", 2)]
     [InlineData("salvage", 4)]
     [InlineData("upkeep", 2)]
+    [InlineData("growth", 4)]
     public void EachKindOfFaultLosesNothingAndEverythingConverges(string name, int seeds) =>
         SeedSweep.Run(Scenario.Load(name), 1, seeds);
 

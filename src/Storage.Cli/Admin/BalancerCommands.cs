@@ -13,7 +13,7 @@ internal static class BalancerCommands
     public static Command Build() =>
         StorageCommand.Group(
             "balancer",
-            "Evens out PGs over OSDs by exceptions to CRUSH (upmap).",
+            "Evens out PGs and primaries over OSDs by exceptions to CRUSH (upmap).",
             Status(),
             Plan("plan", "Shows what would move, and how even it would be then; changes nothing.", execute: false),
             Plan("run", "Makes the moves; their data moves in the background.", execute: true),
@@ -44,19 +44,22 @@ internal static class BalancerCommands
                         string.Create(
                             CultureInfo.InvariantCulture,
                             $"evenness:   farthest from its share: {reply.WorstBefore:0.0} pgs; 'balancer run' would "
-                                + $"bring it to {reply.WorstAfter:0.0} with {reply.Moves.Count} moves"
+                                + $"bring it to {reply.WorstAfter:0.0} with {reply.Moves.Count} moves, and change "
+                                + $"{reply.PrimaryMoves.Count} primaries"
                         )
                     );
                     console.WriteLine(
-                        $"exceptions: {reply.ExceptionPgs} pgs lie elsewhere than CRUSH alone would have them"
+                        $"exceptions: {reply.ExceptionPgs} pgs lie elsewhere than CRUSH alone would have them, and "
+                            + $"{reply.ExceptionPrimaries} have another primary"
                     );
+                    WritePools(console, reply, withAfter: false);
                 });
             }
         );
 
     private static Verb Plan(string name, string description, bool execute)
     {
-        var most = new Option<uint>("--most") { Description = "Move at most so many PGs." };
+        var most = new Option<uint>("--most") { Description = "Move at most so many PGs, and as many primaries." };
         return new Verb(name, description, $"storage balancer {name}", $"storage balancer {name} --most 10")
         {
             most,
@@ -76,16 +79,27 @@ internal static class BalancerCommands
                     .ConfigureAwait(false);
                 run.Print(reply, console =>
                 {
-                    if (reply.Moves.Count > 0)
+                    if (reply.Moves.Count + reply.PrimaryMoves.Count > 0)
                     {
-                        Table shares = Terminal.Table("OSD", ">PGS", ">AFTER", ">SHARE");
+                        Table shares = Terminal.Table(
+                            "OSD",
+                            ">PGS",
+                            ">AFTER",
+                            ">SHARE",
+                            ">PRIMARIES",
+                            ">AFTER",
+                            ">SHARE"
+                        );
                         foreach (BalanceShare share in reply.Shares)
                         {
                             shares.Row(
                                 $"osd.{share.Osd}",
                                 share.Pgs,
                                 share.PgsAfter,
-                                share.Share.ToString("0.0", CultureInfo.InvariantCulture)
+                                share.Share.ToString("0.0", CultureInfo.InvariantCulture),
+                                share.Primaries,
+                                share.PrimariesAfter,
+                                share.PrimaryShare.ToString("0.0", CultureInfo.InvariantCulture)
                             );
                         }
 
@@ -94,12 +108,44 @@ internal static class BalancerCommands
                         {
                             console.WriteLine($"pg {move.Pgid}: osd.{move.From} -> osd.{move.To}");
                         }
+
+                        foreach (BalanceMove move in reply.PrimaryMoves)
+                        {
+                            console.WriteLine($"pg {move.Pgid}: primary osd.{move.From} -> osd.{move.To}");
+                        }
+
+                        WritePools(console, reply, withAfter: true);
                     }
 
                     console.WriteLine(reply.Summary);
                 });
             }
         );
+    }
+
+    private static void WritePools(IAnsiConsole console, BalanceReply reply, bool withAfter)
+    {
+        Table table = Terminal.Table("POOL", ">PGS", ">MOST COPIES", ">MOST PRIMARIES", ">USABLE WRITES");
+        foreach (BalancePool pool in reply.Pools)
+        {
+            table.Row(
+                pool.Pool,
+                pool.PgNum,
+                Cell(one => one.BusiestCopies),
+                Cell(one => one.BusiestPrimaries),
+                Cell(one => one.UsableShare)
+            );
+
+            string Cell(Func<BalanceEvenness, double> figure) =>
+                Percent(figure(pool.Before)) + (withAfter ? $" -> {Percent(figure(pool.After))}" : "");
+        }
+
+        if (reply.Pools.Count > 0)
+        {
+            console.Write(table);
+        }
+
+        static string Percent(double share) => share.ToString("P0", CultureInfo.InvariantCulture);
     }
 
     private static Verb Switch(string name, string description, string value) =>

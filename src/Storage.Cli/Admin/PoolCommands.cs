@@ -49,7 +49,7 @@ internal static class PoolCommands
         var pgs = new Option<uint>("--pg-num")
         {
             Description =
-                "Placement groups, a power of two; default 32, and more as the pool fills (pg_autoscale_mode on).",
+                "Placement groups, a power of two; default 32, and more once it is used (pg_autoscale_mode on).",
         };
         var rule = new Option<string?>("--rule") { Description = "A CRUSH rule, by name." };
         var domain = new Option<string?>("--failure-domain")
@@ -295,7 +295,7 @@ internal static class PoolCommands
     private static Verb AutoscaleStatus() =>
         new Verb(
             "autoscale-status",
-            "How many PGs pools have, and should have by what they hold.",
+            "How many PGs pools have, and should have for their data and their OSDs.",
             "storage pool autoscale-status",
             "storage pool autoscale-status --json"
         ).Does(

@@ -32,6 +32,20 @@ public static partial class HealthCodes
             "Run `storage pool set POOL pg_autoscale_mode on`, or set `pg_num` to the number in the details."
         );
 
+    public static HealthCode PoolUnevenLoad { get; } =
+        s_pools.Warning(
+            "POOL_UNEVEN_LOAD",
+            """
+            A pool in use has too few PGs for its OSDs, or they lie so unevenly that the busiest OSD limits its speed.
+            The cluster was made by release 1.5 or older, so the monitors wait for your word before they move its data.
+            """,
+            """
+            Run `storage config set mon mon_spread_load on`, and `storage balancer on` if the balancer is off. The data
+            then [moves while the pool serves](../operate/pools.md#pgs-and-balance). If you set `mon_spread_load` to
+            `off`, everything stays where it is and the check ends.
+            """
+        );
+
     public static HealthCode TierMovesPaused { get; } =
         s_pools.Warning(
             "TIER_MOVES_PAUSED",

@@ -37,6 +37,16 @@ public static class KnownSettings
             "An upgrade must not begin to move data."
         );
 
+    public static Setting<bool> SpreadLoad { get; } =
+        Declare(
+            "mon_spread_load",
+            Switch("on", "off"),
+            "off",
+            "each pool in use is [spread over all its OSDs](../operate/pools.md#pgs-and-balance), with its primaries; "
+                + "new clusters set it on",
+            "An upgrade must not begin to move data."
+        );
+
     public static Setting<TimeSpan> ClockDriftAllowed { get; } =
         Declare(
             "mon_clock_drift_allowed",

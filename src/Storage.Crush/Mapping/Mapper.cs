@@ -242,6 +242,11 @@ internal ref partial struct Mapper
     {
         for (int replica = _stable ? 0 : position; replica < wanted && room > 0; replica++)
         {
+            if (type != 0 && position > 0 && IsExhausted(bucket, type, chosen[..position]))
+            {
+                break;
+            }
+
             uint failures = 0;
             int item = ChooseReplica(
                 bucket,
@@ -265,6 +270,32 @@ internal ref partial struct Mapper
         }
 
         return position;
+    }
+
+    // Whether every bucket of a type that a descent can reach is chosen already. All further tries would then fail, and
+    // the rule of a code that has more shards than there are hosts would make hundreds of them for each PG.
+    private readonly bool IsExhausted(CrushBucket bucket, int type, scoped ReadOnlySpan<int> chosen)
+    {
+        bool needsWeight =
+            bucket.Algorithm == CrushBucketAlgorithm.Straw2
+            && _arguments is null
+            && _fallbackTries == 0
+            && bucket.ItemWeights.ContainsAnyExcept(0u);
+        for (int i = 0; i < bucket.Size; i++)
+        {
+            int item = bucket.ItemArray[i];
+            if (item >= 0 || (needsWeight && bucket.WeightArray[i] == 0))
+            {
+                continue;
+            }
+
+            if (_types[~item] == type ? !chosen.Contains(item) : !IsExhausted(_buckets[~item]!, type, chosen))
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     private int ChooseReplica(

@@ -47,7 +47,7 @@ internal sealed partial class AdminQueries
     private PoolAutoscaleStatusReply AutoscaleStatus()
     {
         ClusterMap map = Map;
-        IReadOnlyList<PoolDemand> demands = PgAutoscaler.Demands(map, leader.Statistics, Views())
+        IReadOnlyList<PoolDemand> demands = PgAutoscaler.Demands(map, leader.Statistics, Views(), leader.Policy)
             ?? throw new RefusedException(
                 RefusalReason.Unavailable,
                 "not every PG and OSD has reported to this leader yet; try again in a few seconds"

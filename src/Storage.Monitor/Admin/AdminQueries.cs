@@ -374,6 +374,10 @@ internal sealed partial class AdminQueries(
                         )
                     )
             ),
+            ["pg_upmap_primaries"] = new JsonObject(
+                map.UpmapPrimaries.OrderBy(entry => entry.Key)
+                    .Select(entry => KeyValuePair.Create(entry.Key.ToString(), (JsonNode?)entry.Value.Value))
+            ),
             ["blocklist"] = new JsonObject(
                 map.Blocklist.OrderBy(entry => entry.Key)
                     .Select(entry =>

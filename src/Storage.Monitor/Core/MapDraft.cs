@@ -15,6 +15,7 @@ public sealed class MapDraft
     private readonly Dictionary<long, PoolInfo?> _pools = [];
     private readonly Dictionary<PgId, OsdId[]> _pgTemp = [];
     private readonly Dictionary<PgId, (OsdId From, OsdId To)[]> _upmap = [];
+    private readonly Dictionary<PgId, OsdId> _primaries = [];
     private readonly Dictionary<ulong, Fence?> _blocklist = [];
     private readonly SortedDictionary<string, string?> _configuration = new(StringComparer.Ordinal);
     private readonly List<(EventLevel Level, string Source, string Text)> _events = [];
@@ -70,6 +71,7 @@ public sealed class MapDraft
         && _pools.Count == 0
         && _pgTemp.Count == 0
         && _upmap.Count == 0
+        && _primaries.Count == 0
         && _blocklist.Count == 0
         && _configuration.Count == 0
         && _flags is null
@@ -180,6 +182,11 @@ public sealed class MapDraft
     /// <param name="items">The pairs.</param>
     public void SetUpmap(PgId group, (OsdId From, OsdId To)[] items) => _upmap[group] = items;
 
+    /// <summary>Sets the member that comes first in a PG's up set.</summary>
+    /// <param name="group">The PG, which has no pg_temp in <see cref="Base"/>.</param>
+    /// <param name="primary">The member; <see cref="OsdId.None"/> leaves the order to CRUSH.</param>
+    public void SetPrimary(PgId group, OsdId primary) => _primaries[group] = primary;
+
     /// <summary>Sets the flags.</summary>
     /// <param name="flags">All of them.</param>
     public void SetFlags(ClusterFlags flags) => _flags = flags;
@@ -248,10 +255,11 @@ public sealed class MapDraft
             return null;
         }
 
-        ClusterMapIncrement increment = Collect();
-        foreach ((PgId group, (OsdId From, OsdId To)[] pairs) in Disks.UpmapRepair.Plan(Base, increment))
+        Balancing.BalanceUpkeep.DropPrimariesOfOldRules(this);
+        ClusterMapIncrement increment = CollectRepaired();
+        if (Balancing.BalanceUpkeep.BalanceNewPools(this, increment))
         {
-            increment.UpmapItems[group] = _upmap[group] = pairs;
+            increment = CollectRepaired();
         }
 
         if (Base.PgTemp.Count + increment.PgTemp.Count == 0)
@@ -273,6 +281,17 @@ public sealed class MapDraft
         }
 
         return Collect();
+    }
+
+    private ClusterMapIncrement CollectRepaired()
+    {
+        ClusterMapIncrement increment = Collect();
+        foreach ((PgId group, (OsdId From, OsdId To)[] pairs) in Disks.UpmapRepair.Plan(Base, increment))
+        {
+            increment.UpmapItems[group] = _upmap[group] = pairs;
+        }
+
+        return increment;
     }
 
     private ClusterMapIncrement Collect()
@@ -326,6 +345,11 @@ public sealed class MapDraft
         foreach ((PgId group, (OsdId From, OsdId To)[] items) in _upmap)
         {
             increment.UpmapItems[group] = items;
+        }
+
+        foreach ((PgId group, OsdId primary) in _primaries)
+        {
+            increment.UpmapPrimaries[group] = primary;
         }
 
         foreach ((ulong client, Fence? entry) in _blocklist)

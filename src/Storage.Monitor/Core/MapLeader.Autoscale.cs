@@ -4,8 +4,8 @@ using Storage.Monitor.Status;
 
 namespace Storage.Monitor.Core;
 
-// Raises pg_num where an operator leaves it to the cluster: by at most a doubling at a time, and only of a pool that is
-// clean and spread.
+// Raises pg_num where an operator leaves it to the cluster: in the steps that PgAutoscaler advises, and only of a pool
+// that is clean and spread.
 public sealed partial class MapLeader
 {
     private TimeSpan _autoscaledAt;
@@ -27,7 +27,8 @@ public sealed partial class MapLeader
 
         _autoscaledAt = now;
         if (
-            PgAutoscaler.Demands(map, Statistics, [.. Statistics.Views(map, now, Policy.StaleAfter)]) is not { } demands
+            PgAutoscaler.Demands(map, Statistics, [.. Statistics.Views(map, now, Policy.StaleAfter)], Policy)
+            is not { } demands
         )
         {
             return;
@@ -64,8 +65,8 @@ public sealed partial class MapLeader
                             "autoscaler",
                             string.Create(
                                 CultureInfo.InvariantCulture,
-                                $"pool '{pool.Name}' has {advice.Share:P1} of the space: pg_num {pool.PgCount} -> "
-                                    + $"{advice.Next} of {advice.Wanted}"
+                                $"pool '{pool.Name}' has {advice.Share:P1} of the space of {advice.Demand.Osds} OSDs: "
+                                    + $"pg_num {pool.PgCount} -> {advice.Next} of {advice.Wanted}"
                             )
                         );
                         return Verdict.Drafted;

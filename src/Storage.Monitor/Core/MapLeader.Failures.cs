@@ -124,7 +124,7 @@ public sealed partial class MapLeader
         JudgeQuotas(map, now);
         Progress.Update(map.WithoutTrash, Statistics.Views(map, now, Policy.StaleAfter), now);
         Statistics.Healing.Tick(map.WithoutTrash, Domains, Statistics, Policy, now);
-        Balance(map, now);
+        Balancer.Tick(map, now);
         Autoscale(map.WithoutTrash, now);
     }
 

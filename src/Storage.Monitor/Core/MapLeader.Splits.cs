@@ -4,7 +4,8 @@ using Storage.Monitor.Status;
 namespace Storage.Monitor.Core;
 
 // pg_num grows at once and costs metadata only: new PGs lie where their parents are. Then pgp_num follows in steps,
-// each a small part of the pool, and each waits until the one before has been moved.
+// each a small part of the pool, and each waits until the one before has been moved. A pool that holds
+// next to nothing takes one step.
 public sealed partial class MapLeader
 {
     private void SpreadSplitPools(ClusterMap map, TimeSpan now)
@@ -23,10 +24,12 @@ public sealed partial class MapLeader
                 continue;
             }
 
-            int next = Math.Min(
-                pool.PgCount,
-                pool.PlacedPgCount + Math.Max(1, (int)(pool.PgCount * Policy.TargetMaxMisplacedRatio))
-            );
+            int next = IsLight(map, pool, now)
+                ? pool.PgCount
+                : Math.Min(
+                    pool.PgCount,
+                    pool.PlacedPgCount + Math.Max(1, (int)(pool.PgCount * Policy.TargetMaxMisplacedRatio))
+                );
             Request(
                 new MapChange(
                     (draft, _) =>
@@ -54,6 +57,12 @@ public sealed partial class MapLeader
             );
         }
     }
+
+    private bool IsLight(ClusterMap map, PoolInfo pool, TimeSpan now) =>
+        Policy.SpreadsLoad
+        && PgAutoscaler
+            .Demands(map.WithoutTrash, Statistics, [.. Statistics.Views(map, now, Policy.StaleAfter)], Policy)
+            ?.Any(demand => demand.Pool == pool.Id && demand.IsLight) == true;
 
     // Every PG is clean by the present map, not by one before the last step.
     private bool IsSettled(ClusterMap map, PoolInfo pool, TimeSpan now)

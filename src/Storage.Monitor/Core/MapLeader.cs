@@ -44,7 +44,11 @@ public sealed partial class MapLeader
         Sick = new Sickness.SickOsds(this, name);
         Trash = new Pools.TrashPurger(this, name);
         Mutes = new Status.MuteWatch(this, state, name);
+        Balancer = new Balancing.AutomaticBalancer(this);
     }
+
+    /// <summary>Evens out PGs and primaries.</summary>
+    internal Balancing.AutomaticBalancer Balancer { get; }
 
     /// <summary>Purges removed pools.</summary>
     internal Pools.TrashPurger Trash { get; }

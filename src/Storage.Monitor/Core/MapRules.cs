@@ -21,6 +21,14 @@ internal static class MapRules
             AssertPool(before, pool);
         }
 
+        // Older clients know only the acting set. If the up set alone got another order, the PG would begin a new
+        // interval and drop their operations, and they would not send those again.
+        foreach (PgId group in change.UpmapPrimaries.Keys)
+        {
+            Invariant.Holds(change.Level >= FormatLevel.UpmapPrimaries, "older daemons would choose another primary");
+            Invariant.Holds(!before.PgTemp.ContainsKey(group), "a PG with pg_temp gets another primary");
+        }
+
         foreach (OsdId[] acting in change.PgTemp.Values)
         {
             Invariant.Holds(acting.Distinct().Count() == acting.Length, "an OSD acts twice for one PG");

@@ -49,7 +49,18 @@ public sealed record MonitorPolicy
 
     /// <summary>Settings that a new cluster begins with. Older ones go on as they were.</summary>
     public static IReadOnlyDictionary<string, string> FoundingSettings { get; } =
-        new Dictionary<string, string> { [$"mon/{KnownSettings.Balancer.Name}"] = "on" };
+        new Dictionary<string, string>
+        {
+            [$"mon/{KnownSettings.Balancer.Name}"] = "on",
+            [$"mon/{KnownSettings.SpreadLoad.Name}"] = "on",
+        };
+
+    /// <summary>See <see cref="KnownSettings.SpreadLoad"/>.</summary>
+    public bool SpreadsLoad { get; init; } = KnownSettings.SpreadLoad.Usual;
+
+    /// <summary>Bytes of disk that a PG's copy has at least, where a pool gets PGs for its load and not for what it
+    /// holds. So the pools of small test clusters stay small.</summary>
+    public long SmallestGroupBytes { get; init; } = 4L << 30;
 
     /// <summary>See <see cref="KnownSettings.Balancer"/>.</summary>
     public bool Balances { get; init; } = KnownSettings.Balancer.Usual;
@@ -58,10 +69,11 @@ public sealed record MonitorPolicy
     public TimeSpan BalanceInterval { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>PGs that an OSD may be from its share before the automatic balancer moves any: what it costs to move
-    /// data has to be worth it.</summary>
+    /// data has to be worth it. It does not apply with <see cref="SpreadsLoad"/>.</summary>
     public double BalanceTolerance { get; init; } = 5;
 
-    /// <summary>PGs that the automatic balancer moves at once.</summary>
+    /// <summary>PGs that the automatic balancer moves at once. With <see cref="SpreadsLoad"/> it moves so many of each
+    /// pool, or <see cref="TargetMaxMisplacedRatio"/> of the pool if that is more.</summary>
     public int BalanceMoves { get; init; } = 8;
 
     /// <summary>An OSD from which nothing came for so long does not count among those that could report another
@@ -121,6 +133,7 @@ public sealed record MonitorPolicy
             FullRatio = KnownSettings.FullRatio.In(map, FullRatio),
             ClockDriftAllowed = KnownSettings.ClockDriftAllowed.In(map, ClockDriftAllowed),
             Balances = KnownSettings.Balancer.In(map, Balances),
+            SpreadsLoad = KnownSettings.SpreadLoad.In(map, SpreadsLoad),
             GroupsPerOsd = KnownSettings.GroupsPerOsd.In(map, GroupsPerOsd),
             TargetMaxMisplacedRatio = KnownSettings.MaxMisplacedRatio.In(map, TargetMaxMisplacedRatio),
         };

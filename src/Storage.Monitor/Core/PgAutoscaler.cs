@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Monitor.Balancing;
 using Storage.Monitor.Status;
 
 namespace Storage.Monitor.Core;
@@ -23,7 +24,20 @@ public readonly record struct PoolDemand(
     int Osds,
     long CapacityBytes,
     int DataShards = 1
-);
+)
+{
+    // Moving so little at once disturbs clients less than moving half of it for each doubling.
+    private const double LightShare = 0.01;
+
+    /// <summary>What the pool needs to use all its OSDs; null if only its data counts.</summary>
+    internal LoadDemand? Load { get; init; }
+
+    /// <summary>The share of its OSDs' space that the pool fills.</summary>
+    internal double Used => CapacityBytes <= 0 ? 0 : (double)StoredBytes * Size / DataShards / CapacityBytes;
+
+    /// <summary>Whether the pool holds so little that it is split and spread without small steps.</summary>
+    internal bool IsLight => Load is not null && Used <= LightShare;
+}
 
 /// <summary>How many PGs a pool should have.</summary>
 /// <param name="Demand">From what.</param>
@@ -34,7 +48,7 @@ public readonly record struct PoolDemand(
 public readonly record struct PoolAdvice(PoolDemand Demand, double Share, int Wanted, int Next, string Note);
 
 /// <summary>Finds out how many PGs pools should have: in proportion to the space that they fill, about a hundred copies
-/// on each OSD. A function of its arguments.</summary>
+/// on each OSD, and at least what <see cref="GroupsForLoad"/> finds. A function of its arguments.</summary>
 public static class PgAutoscaler
 {
     /// <summary>Advises on all pools.</summary>
@@ -45,25 +59,29 @@ public static class PgAutoscaler
     {
         ArgumentNullException.ThrowIfNull(demands);
         double ratios = demands.Sum(demand => demand.TargetRatio);
-        double taken = demands.Where(demand => demand.TargetRatio <= 0).Sum(Used);
+        double taken = demands.Where(demand => demand.TargetRatio <= 0).Sum(demand => demand.Used);
         int osds = demands.Count == 0 ? 0 : demands.Max(demand => demand.Osds);
         long copies = demands.Sum(demand => (long)demand.Groups * demand.Size);
+        int perOsd = groupsPerOsd ?? KnownSettings.GroupsPerOsd.Usual;
+        Dictionary<long, (int Groups, string Note)> forLoad = GroupsForLoad.Advise(demands, perOsd);
         var advices = new List<PoolAdvice>(demands.Count);
         foreach (PoolDemand demand in demands)
         {
             // Whoever expects a share gets it of what pools without an expectation leave, and never less than it fills
             // already.
-            double used = Used(demand);
+            double used = demand.Used;
             double share =
                 demand.TargetRatio > 0 ? Math.Max(used, demand.TargetRatio / ratios * Math.Max(0, 1 - taken)) : used;
-            int wanted = NearestPowerOfTwo(
-                share * demand.Osds * (groupsPerOsd ?? KnownSettings.GroupsPerOsd.Usual) / demand.Size
-            );
+            (int least, string note) = forLoad.GetValueOrDefault(demand.Pool, (1, ""));
+            int wanted = NearestPowerOfTwo(share * demand.Osds * perOsd / demand.Size);
+            (wanted, note) = wanted > least ? (wanted, "") : (least, note);
             int next = demand.Groups;
-            string note = "";
             if (wanted >= 2L * demand.Groups)
             {
-                next = Math.Min(wanted, 1 << Math.ILogB(demand.Groups) << 1);
+                next = Math.Min(
+                    wanted,
+                    (1 << Math.ILogB(demand.Groups)) * (demand.IsLight ? Pools.PoolLimits.LargestSplit : 2)
+                );
                 long after = copies + ((long)(next - demand.Groups) * demand.Size);
                 if (after > (long)osds * KnownSettings.MostGroupsPerOsd)
                 {
@@ -104,17 +122,20 @@ public static class PgAutoscaler
     /// <param name="map">The newest map.</param>
     /// <param name="statistics">What OSDs reported.</param>
     /// <param name="views">Every PG.</param>
+    /// <param name="policy">The rules in effect.</param>
     /// <returns>The pools and tiers that take objects, in the map's order; null while a PG or an OSD that is up has not
     /// reported.</returns>
     public static IReadOnlyList<PoolDemand>? Demands(
         ClusterMap map,
         ClusterStatistics statistics,
-        IReadOnlyCollection<PgView> views
+        IReadOnlyCollection<PgView> views,
+        MonitorPolicy policy
     )
     {
         ArgumentNullException.ThrowIfNull(map);
         ArgumentNullException.ThrowIfNull(statistics);
         ArgumentNullException.ThrowIfNull(views);
+        ArgumentNullException.ThrowIfNull(policy);
         if (views.Any(view => view.Report is null))
         {
             return null;
@@ -156,14 +177,14 @@ public static class PgAutoscaler
                     capacity,
                     pool.Layout?.DataShards ?? 1
                 )
+                {
+                    Load = policy.SpreadsLoad
+                        ? LoadDemand.Of(map, pool, statistics, usage.GetValueOrDefault(pool.Id), policy)
+                        : null,
+                }
             );
         }
 
         return demands;
     }
-
-    private static double Used(PoolDemand demand) =>
-        demand.CapacityBytes <= 0
-            ? 0
-            : (double)demand.StoredBytes * demand.Size / demand.DataShards / demand.CapacityBytes;
 }

@@ -9,8 +9,6 @@ namespace Storage.Monitor.Pools;
 /// <summary>Knows the settings of a pool, and what a new value of each makes of the pool.</summary>
 internal static class PoolEdits
 {
-    private const int LargestSplit = 16;
-
     private static readonly string[] s_settings =
     [
         "size",
@@ -179,12 +177,12 @@ internal static class PoolEdits
             );
         }
 
-        if (groups > (long)pool.PgCount * LargestSplit)
+        if (groups > (long)pool.PgCount * PoolLimits.LargestSplit)
         {
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,
-                $"pg_num grows at most {LargestSplit} times at once, that is to {(long)pool.PgCount * LargestSplit}: "
-                    + "set that, and go on when the pool is clean"
+                $"pg_num grows at most {PoolLimits.LargestSplit} times at once, that is to "
+                    + $"{(long)pool.PgCount * PoolLimits.LargestSplit}: set that, and go on when the pool is clean"
             );
         }
 

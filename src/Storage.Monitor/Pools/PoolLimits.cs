@@ -11,6 +11,7 @@ internal static class PoolLimits
     public const int DefaultGroups = 32;
     public const int MostGroups = 1 << 20;
     public const int MostCopies = 16;
+    public const int LargestSplit = 16;
 
     public static long CopiesOf(IEnumerable<PoolInfo> pools) => pools.Sum(pool => (long)pool.PgCount * pool.Size);
 

@@ -304,7 +304,7 @@ internal sealed class RaftDriver(
             context.UnixMilliseconds,
             context.Options.Monitors,
             CrushPlan.Initial(),
-            MonitorPolicy.FoundingSettings,
+            context.Options.FoundingSettings,
             context.Options.Level
         );
 }

@@ -88,6 +88,7 @@ public static class HealthReport
         new Pools.FailureDomainHealth(map, domains.Value).Judge(findings, views);
         new Pools.PlacementHealth(map, domains.Value).Judge(findings, views);
         JudgeGroupCounts(findings, map, statistics, views, policy);
+        Balancing.LoadHealth.Judge(findings, map, statistics, views, policy);
         Tiers.TierHealth.Judge(findings, map, statistics, views, policy);
         return
         [
@@ -552,7 +553,7 @@ public static class HealthReport
     {
         if (
             !map.Pools.Any(pool => pool.Autoscale == PgAutoscale.Warn)
-            || PgAutoscaler.Demands(map, statistics, views) is not { } demands
+            || PgAutoscaler.Demands(map, statistics, views, policy) is not { } demands
         )
         {
             return;

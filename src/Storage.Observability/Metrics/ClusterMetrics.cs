@@ -96,6 +96,8 @@ public static class ClusterMetrics
         page.Gauge("storage_osd_up", "Whether it serves").Add(osd.Up, of);
         page.Gauge("storage_osd_in", "Whether data is placed on it").Add(osd.In, of);
         page.Gauge("storage_osd_stopped", "Whether it was stopped in order").Add(osd.Stopped, of);
+        page.Gauge("storage_osd_pgs", "PGs of which it is a member").Add(osd.Pgs, of);
+        page.Gauge("storage_osd_primary_pgs", "PGs that it leads").Add(osd.PrimaryPgs, of);
         page.Gauge("storage_osd_sick", "Whether health names its disk or link as sick")
             .Add(osd.Sickness is not null, of);
         foreach (OsdDeviceInfo device in osd.Devices)

@@ -143,13 +143,19 @@ internal sealed class MonitorNode : SimulatedNode
             RetainedEntries = 10,
             RaftAppendBytes = Cluster.Scenario.RaftAppendBytes,
             SnapshotPartBytes = 1000,
-            Policy = new MonitorPolicy
-            {
-                DownOutInterval = TimeSpan.FromSeconds(7),
-                // The seed makes some disks of the one class more than four times as slow as others.
-                SlowDiskLatency =
-                    TimeSpan.FromMilliseconds(15) + (3 * Cluster.Scenario.CommitLatency) + Cluster.Scenario.ReadLatency,
-                BarrierVolumes = 1 << (Cluster.Fsid.ToByteArray()[0] % 4),
-            },
+            FoundingSettings = GrowthStage.SettingsOf(Cluster.Scenario),
+            Policy = GrowthStage.Fit(
+                new MonitorPolicy
+                {
+                    DownOutInterval = TimeSpan.FromSeconds(7),
+                    // The seed makes some disks of the one class more than four times as slow as others.
+                    SlowDiskLatency =
+                        TimeSpan.FromMilliseconds(15)
+                        + (3 * Cluster.Scenario.CommitLatency)
+                        + Cluster.Scenario.ReadLatency,
+                    BarrierVolumes = 1 << (Cluster.Fsid.ToByteArray()[0] % 4),
+                },
+                Cluster.Scenario
+            ),
         };
 }

@@ -126,7 +126,7 @@ internal sealed class SimulatedCluster
     public OsdNode[] Osds { get; }
 
     /// <summary>How many OSDs can be out, whichever they are, while each tier still finds all its members.</summary>
-    public int SpareOsds => (Osds.Length / Scenario.DeviceClasses) - Scenario.WidestTier;
+    public int SpareOsds => ((Osds.Length - Scenario.LateOsds) / Scenario.DeviceClasses) - Scenario.WidestTier;
 
     /// <summary>Where the operator's commands run.</summary>
     public Processes.NodeLoop Operator { get; }
@@ -257,7 +257,12 @@ internal sealed class SimulatedCluster
             TimeSpan.FromSeconds(30),
             "not every OSD came up"
         );
-        Pool = CreatePool(PoolName, Scenario.PgCount, Scenario.Mirrors > 0 ? "block" : "simulation");
+        GrowthStage.HoldBack(this);
+        Pool = CreatePool(
+            PoolName,
+            Scenario.PgCount,
+            Scenario.Mirrors + Scenario.LateOsds > 0 ? "block" : "simulation"
+        );
         Tiers?.Begin();
         if (Scenario.JobGateways > 0)
         {

@@ -346,6 +346,7 @@ internal static class NamedScenarios
         },
         LinkScenario.Mix,
         LinkScenario.Upkeep,
+        GrowthStage.Mix,
         new Scenario
         {
             Name = "beacons",

@@ -107,6 +107,8 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             clock.OnBroken
         );
         driver.Start(plan);
+        GrowthStage? growth = cluster.Scenario.LateOsds > 0 ? new GrowthStage(cluster, clock) : null;
+        growth?.Start();
         Task upgrade = RunUnderFaults(driver);
         driver.HealAll();
         served?.Stop();
@@ -178,6 +180,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             }
         }
 
+        growth?.AwaitEven(deadline);
         if (!AwaitRest(snapshots, deadline))
         {
             _lost.GiveUpOutrun([.. clients, .. lockers]);

@@ -25,6 +25,10 @@ public sealed record Scenario
     /// <summary>Most OSDs.</summary>
     public int MaxOsds { get; init; } = 6;
 
+    /// <summary>How many of the OSDs are added while clients work. With any, the monitors choose the pool's PGs and
+    /// primaries. Only at one site, and without tiers.</summary>
+    public int LateOsds { get; init; }
+
     /// <summary>Copies of each object, or shards.</summary>
     public int Size { get; init; } = 3;
 
@@ -305,6 +309,11 @@ public sealed record Scenario
             throw new FormatException($"{Name}: real_stores cannot have the faults {string.Join(", ", unfit)}");
         }
 
+        if (LateOsds < 0 || (LateOsds > 0 && (MinOsds - LateOsds < Size || Sites > 1 || Tiers.Count > 0 || DrawsTiers)))
+        {
+            throw new FormatException($"{Name}: late_osds is 0 to min_osds less size, at one site and without tiers");
+        }
+
         ValidateCode();
         TieringScenarios.Validate(this);
         if (
@@ -413,6 +422,7 @@ public sealed record Scenario
             ("monitors", Monitors),
             ("min_osds", MinOsds),
             ("max_osds", MaxOsds),
+            ("late_osds", LateOsds),
             ("size", Size),
             ("min_size", MinSize),
             ("pg_num", PgCount),
@@ -486,6 +496,7 @@ public sealed record Scenario
             "osds" => this with { MinOsds = (int)number, MaxOsds = (int)number },
             "min_osds" => this with { MinOsds = (int)number },
             "max_osds" => this with { MaxOsds = (int)number },
+            "late_osds" => this with { LateOsds = (int)number },
             "size" => this with { Size = (int)number },
             "min_size" => this with { MinSize = (int)number },
             "pg_num" => this with { PgCount = (int)number },

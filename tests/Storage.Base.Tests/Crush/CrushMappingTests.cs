@@ -32,6 +32,48 @@ public class CrushMappingTests
         CheckMappings(compiled, CrushVectors.Json(name + ".vectors.json"), name);
     }
 
+    // The digest is that of a mapper which makes every try, as release 1.5 does.
+    [Fact]
+    public void A_rule_that_asks_for_more_hosts_than_there_are_places_as_if_it_made_every_try()
+    {
+        var random = new Random(7);
+        var placed = new List<int>();
+        for (int round = 0; round < 40; round++)
+        {
+            CrushMap map = CrushMap.CreateDefault("osd");
+            int hosts = random.Next(2, 8);
+            for (int osd = 0; osd < 16; osd++)
+            {
+                int host = random.Next(hosts);
+                (string, string)[] flat = [("host", $"host{host}"), ("root", "default")];
+                map = map.WithDevice(
+                    osd,
+                    $"osd.{osd}",
+                    random.Next(4),
+                    osd % 3 == 0 ? "ssd" : "hdd",
+                    round % 2 == 0 ? flat : [flat[0], ("rack", $"rack{host % 3}"), flat[1]]
+                );
+            }
+
+            string? kind = round % 3 == 0 ? "ssd" : null;
+            map = map.WithShardRule("shards", "default", "host", 2, kind)
+                .WithReplicatedRule("copies", "default", "host", kind);
+            uint[] weights = [.. Enumerable.Range(0, 16).Select(_ => random.Next(8) == 0 ? 0 : CrushMap.WeightOne)];
+            for (uint x = 0; x < 20; x++)
+            {
+                int[] result = new int[6];
+                placed.AddRange(result[..map.Map(map.FindRule(x % 2 == 0 ? "shards" : "copies"), x, result, weights)]);
+            }
+        }
+
+        Assert.Equal(
+            "D32DD971974EFBD9",
+            Convert.ToHexString(System.Security.Cryptography.SHA256.HashData([.. placed.Select(osd => (byte)osd)]))[
+                ..16
+            ]
+        );
+    }
+
     [Fact]
     public void Unknown_rule_places_nothing()
     {

@@ -5,7 +5,8 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
 
-/// <summary>The admin method that plans moves of PGs from full OSDs to empty ones, and makes them.</summary>
+/// <summary>The admin method that plans moves of PGs and primaries from busy OSDs to idle ones, and makes them.
+/// </summary>
 internal sealed class BalanceVerb(MapLeader leader, Func<TimeSpan> clock)
 {
     private const int MostMovesAtOnce = 10_000;
@@ -34,7 +35,7 @@ internal sealed class BalanceVerb(MapLeader leader, Func<TimeSpan> clock)
                     }
 
                     plan = UpmapBalancer.Plan(draft.Base, most);
-                    return MapLeader.DraftBalance(draft, plan);
+                    return plan.AddTo(draft);
                 },
                 outcome => reply(outcome.Failure, plan is null ? null : Describe(plan, outcome.Epoch, outcome.Changed))
             )
@@ -49,29 +50,30 @@ internal sealed class BalanceVerb(MapLeader leader, Func<TimeSpan> clock)
             Executed = executed,
             WorstBefore = plan.WorstBefore,
             WorstAfter = plan.WorstAfter,
-            Summary =
-                plan.Moves.Count == 0
-                    ? string.Create(
-                        CultureInfo.InvariantCulture,
-                        $"balanced: no OSD is farther than {plan.WorstBefore:0.0} pgs from its share, or no move helps"
-                    )
-                    : string.Create(
-                        CultureInfo.InvariantCulture,
-                        $"{plan.Moves.Count} pg copies {(executed ? "move" : "would move")}: farthest from its share "
-                            + $"{plan.WorstBefore:0.0} pgs, then {plan.WorstAfter:0.0}"
-                    ),
+            Summary = !plan.HasMoves
+                ? string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"balanced: no OSD is farther than {plan.WorstBefore:0.0} pgs from its share, or no move helps"
+                )
+                : plan.Summarize(executed ? "move" : "would move"),
         };
         Cluster.ClusterMap map = leader.Map!;
         reply.Automatic = leader.Policy.Balances;
-        reply.AutomaticState = leader.DescribeBalancer(plan.WorstBefore, clock());
+        reply.AutomaticState = leader.Balancer.Describe(map, clock());
         reply.ExceptionPgs = (uint)map.UpmapItems.Count;
-        reply.Moves.Add(
-            plan.Moves.Select(move => new BalanceMove
+        reply.ExceptionPrimaries = (uint)map.UpmapPrimaries.Count;
+        reply.Moves.Add(plan.Moves.Select(Describe));
+        reply.PrimaryMoves.Add(plan.PrimaryMoves.Select(Describe));
+        reply.Pools.Add(
+            from one in plan.Pools
+            where map.FindPool(one.Pool.Id) is { Trash: null }
+            select new BalancePool
             {
-                Pgid = move.Group.ToString(),
-                From = move.From.Value,
-                To = move.To.Value,
-            })
+                Pool = Tiers.TierNames.LabelOf(map, map.FindPool(one.Pool.Id)!),
+                PgNum = (uint)one.Pool.PgCount,
+                Before = Describe(one.Before),
+                After = Describe(one.After),
+            }
         );
         reply.Shares.Add(
             plan.Shares.Select(share => new BalanceShare
@@ -80,8 +82,27 @@ internal sealed class BalanceVerb(MapLeader leader, Func<TimeSpan> clock)
                 Pgs = (uint)share.Groups,
                 PgsAfter = (uint)share.After,
                 Share = share.Share,
+                Primaries = (uint)share.Primaries,
+                PrimariesAfter = (uint)share.PrimariesAfter,
+                PrimaryShare = share.PrimaryShare,
             })
         );
         return reply;
     }
+
+    private static BalanceMove Describe(UpmapMove move) =>
+        new()
+        {
+            Pgid = move.Group.ToString(),
+            From = move.From.Value,
+            To = move.To.Value,
+        };
+
+    private static BalanceEvenness Describe(PoolEvenness evenness) =>
+        new()
+        {
+            BusiestCopies = evenness.Copies,
+            BusiestPrimaries = evenness.Primaries,
+            UsableShare = evenness.Usable,
+        };
 }
