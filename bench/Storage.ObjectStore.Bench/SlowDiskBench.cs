@@ -43,6 +43,9 @@ internal static class SlowDiskBench
             case ["reads", var folder, var text] when int.TryParse(text, CultureInfo.InvariantCulture, out int time):
                 loop.Run(() => ReadCacheBench.RunAsync(loop, folder, s_objects, TimeSpan.FromSeconds(time)));
                 return 0;
+            case ["move-journal", var folder]:
+                DiskObjectStore.MoveJournal(folder);
+                return 0;
             default:
                 Console.Error.WriteLine("use bench/slow-disk");
                 return 2;

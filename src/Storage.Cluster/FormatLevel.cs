@@ -248,6 +248,9 @@ public static class FormatLevel
     /// </summary>
     public const byte S3LargeChunks = NamedLosses;
 
+    /// <summary>The map may say <c>osd_memory_target auto</c>, which older daemons could not read.</summary>
+    public const byte AutoMemory = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

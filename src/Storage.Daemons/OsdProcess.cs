@@ -87,6 +87,12 @@ public sealed class OsdProcess(
         }
     }
 
+    // A local cluster shares a developer's machine, so only the OSDs of a node grow with their data.
+    private (long HostBytes, long LimitBytes) ReadHostMemory() =>
+        context.Home.Node is not null && Machine.HostMemory.Read() is var memory
+            ? (memory.SharedBytes, memory.OwnLimitBytes)
+            : (0, long.MaxValue);
+
     private void CheckOtherFiles(FileFindings findings)
     {
         FolderCheck.Run(
@@ -143,6 +149,7 @@ public sealed class OsdProcess(
             Device = OsdDiskIndicator.Describe(folder),
             MetadataDevice = OsdDiskIndicator.DescribeMetadata(folder),
             IsUnconverted = OsdDisk.IdOf(folder) is not null && !OsdDisk.IsOnDisk(folder),
+            HostMemory = ReadHostMemory,
             Disks = () => smart.Disks,
             EmptyDisks = () => smart.EmptyDisks,
             Blink = length => _indicator!.Blink(length),

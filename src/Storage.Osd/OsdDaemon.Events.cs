@@ -23,6 +23,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
         _work.ApplySettings();
         _slots.ApplySettings();
         _storeSettings.Apply();
+        _memory.OnMap();
         _mover.Start();
         if (IsUp)
         {
@@ -112,6 +113,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
 
         _tiers.Policy.Tick();
         _logs.Tick();
+        _memory.Tick();
         _reports.Tick();
     }
 }

@@ -34,6 +34,7 @@ public sealed partial class OsdDaemon
     private readonly DiskSpace _space;
     private readonly DiskWatch _disk;
     private readonly StoreSettings _storeSettings;
+    private readonly MemoryTarget _memory;
     private readonly MonitorLink _monitor;
     private readonly Membership _membership;
     private readonly MapFollower _follower;
@@ -89,6 +90,7 @@ public sealed partial class OsdDaemon
         _space = new DiskSpace(_state, _database);
         _disk = new DiskWatch(_state, s_tick);
         _storeSettings = new StoreSettings(_state);
+        _memory = new MemoryTarget(_state);
         _monitor = new MonitorLink(_state, transport, random, this);
         _membership = new Membership(_state, Fail);
         _follower = new MapFollower(_state, _maps, _groups, _membership, _monitor, this);
@@ -110,6 +112,7 @@ public sealed partial class OsdDaemon
             _space,
             _database,
             _disk,
+            _memory,
             _storeScrubs,
             _operations,
             policy

@@ -198,6 +198,11 @@ public sealed record OsdOptions
     /// not on the disk.</summary>
     public string MetadataDevice { get; init; } = "";
 
+    /// <summary>Tells what an automatic memory target follows: the bytes that the host's OSDs take their share of, or
+    /// 0 to keep it at 1 GiB; and the limit of this process, or <see cref="long.MaxValue"/>. Called on the loop every
+    /// few seconds.</summary>
+    public Func<(long HostBytes, long LimitBytes)> HostMemory { get; init; } = () => (0, long.MaxValue);
+
     /// <summary>See <see cref="Messaging.OsdStatistics.IsUnconverted"/>.</summary>
     public bool IsUnconverted { get; init; }
 
@@ -219,7 +224,7 @@ public sealed record OsdOptions
     /// <see cref="LogEntriesInAll"/> bound a log.</summary>
     internal int MostLogEntries { get; private init; } = int.MaxValue;
 
-    /// <summary>See <see cref="KnownSettings.MemoryTarget"/>.</summary>
+    /// <summary>See <see cref="KnownSettings.MemoryTarget"/>; <see cref="long.MaxValue"/> is auto.</summary>
     internal long MemoryTargetBytes { get; private init; } = KnownSettings.MemoryTarget.Usual;
 
     /// <summary>See <see cref="KnownSettings.ReadCacheLimit"/>.</summary>
@@ -230,6 +235,9 @@ public sealed record OsdOptions
 
     /// <summary>See <see cref="KnownSettings.TierShareRatio"/>.</summary>
     internal double TierShareRatio { get; private init; } = KnownSettings.TierShareRatio.Usual;
+
+    /// <summary>See <see cref="KnownSettings.StageLargeWrites"/>.</summary>
+    internal bool StagesLargeWrites { get; private init; } = KnownSettings.StageLargeWrites.Usual;
 
     /// <summary>See <see cref="KnownSettings.TierTimeScale"/>.</summary>
     internal double TierTimeScale { get; private init; } = KnownSettings.TierTimeScale.Usual;
@@ -257,6 +265,7 @@ public sealed record OsdOptions
             ReadCacheLimitBytes = KnownSettings.ReadCacheLimit.In(map, osd, ReadCacheLimitBytes),
             WritesOnce = KnownSettings.WriteOnce.In(map, osd, WritesOnce),
             TierShareRatio = KnownSettings.TierShareRatio.In(map, TierShareRatio),
+            StagesLargeWrites = KnownSettings.StageLargeWrites.In(map, osd, StagesLargeWrites),
             TierTimeScale = KnownSettings.TierTimeScale.In(map, TierTimeScale),
             ClusterNetwork = map.Level >= FormatLevel.ClusterNetwork ? KnownSettings.ClusterNetwork.In(map) : null,
             WorkProfileName = KnownSettings.WorkProfile.In(map, osd, WorkProfileName),

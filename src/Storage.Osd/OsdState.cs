@@ -38,6 +38,9 @@ internal sealed class OsdState(IEventLoop loop, IObjectStore store, OsdOptions o
 
     public OsdCounters Counters { get; } = new();
 
+    /// <summary>How far its own disk and those of its peers are behind their commits.</summary>
+    public BacklogPace Backlogs => field ??= new BacklogPace(this);
+
     public RarePathCounts RarePaths { get; } = new();
 
     // ---- Only OsdDaemon changes these.

@@ -80,6 +80,7 @@ public sealed class HealthTests
             { "OSD_STORE_DAMAGED", "osd.1 on host host1: the superblock: wrong content" },
             { "OSD_DISK_HUNG", "osd.1 on host host1: its data device is ill" },
             { "OSD_DISK_SLOW", "osd.1 on host host1: its data device is ill" },
+            { "OSD_MEMORY_LOW", "MemoryHigh=infinity', then 'storage config set osd.1 osd_memory_target 5GiB'" },
             { "OSD_READ_CACHE_FAILING", "osd.1 on host host1 reads from its data disk instead" },
             { "OSD_READ_ERRORS", "osd.1 met 5 checksum or disk errors, 2 repaired" },
             { "OSD_LOST_WRITES", "its journal is damaged, and was cut off" },
@@ -693,6 +694,21 @@ public sealed class HealthTests
                     _core.Leader.Statistics.Of(new OsdId(1))! with
                     {
                         Faults = new StoreFaults { Damage = "the superblock: wrong content" },
+                    },
+                    _core.Now
+                );
+                break;
+            case "OSD_MEMORY_LOW":
+                Disk();
+                _core.Leader.HandleStatistics(
+                    _core.Leader.Statistics.Of(new OsdId(1))! with
+                    {
+                        Memory = new OsdMemory(1L << 30, MemorySource.Unit)
+                        {
+                            MissPercent = 70,
+                            AdvisedBytes = 5L << 30,
+                            ExceedsUnit = true,
+                        },
                     },
                     _core.Now
                 );

@@ -45,6 +45,17 @@ public sealed class TypedSettingTests
         Assert.DoesNotContain($"global/{key}", _core.Map.Configuration.Keys);
     }
 
+    [Theory]
+    [InlineData(Cluster.FormatLevel.AutoMemory - 1, RefusalReason.NotAllowedNow, null)]
+    [InlineData(Cluster.FormatLevel.AutoMemory, RefusalReason.None, "auto")]
+    public void TheMapNamesAnAutomaticMemoryTargetOnlyAfterTheUpgrade(byte level, RefusalReason reason, string? stored)
+    {
+        var core = new CoreHarness(osds: 1, level: level);
+        var request = new ConfigSetRequest { Key = "osd_memory_target", Value = "auto" };
+        Assert.Equal(reason, core.Admin("ConfigSet", request).Refusal.Reason);
+        Assert.Equal(stored, core.Map.Configuration.GetValueOrDefault("global/osd_memory_target"));
+    }
+
     private Refusal Set(string key, string value) =>
         _core.Admin("ConfigSet", new ConfigSetRequest { Key = key, Value = value }).Refusal;
 }

@@ -51,6 +51,9 @@ public sealed class CrashTests
     [InlineData(13, WriteBackPlace.InPlace, PoolCompression.None, false, true, true)]
     [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, false, false, true)]
     [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, false, false, true)]
+    [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, true, false, false, true)]
+    [InlineData(14, WriteBackPlace.NewSpace, PoolCompression.None, false, true, false, false, true)]
+    [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, true, false, false, true)]
     public void EveryCrashPointMountsToATransactionBoundaryAtOrAfterTheLastAcknowledged(
         int seed,
         WriteBackPlace place,
@@ -58,7 +61,8 @@ public sealed class CrashTests
         bool paced = false,
         bool separateJournal = false,
         bool readCache = false,
-        bool writesOnce = false
+        bool writesOnce = false,
+        bool stages = false
     )
     {
         var random = new Random(seed);
@@ -68,6 +72,7 @@ public sealed class CrashTests
                 CheckpointInterval = TimeSpan.FromMilliseconds(paced ? 1 : 0),
                 SeparateJournal = separateJournal,
                 WritesOnceAtAnyLoad = true,
+                StagesAtAnyLoad = true,
             },
             place,
             discard: seed % 2 == 0,
@@ -77,6 +82,7 @@ public sealed class CrashTests
             Compression = compression,
             FlashBytes = readCache ? 4 * CacheLine.Bytes : 0,
             FlashFaults = 0.02,
+            DurableLag = stages ? 8 : 0,
         };
         var memory = new MemoryObjectStore(
             kit.Loop,
@@ -126,13 +132,14 @@ public sealed class CrashTests
             }
 
             disk.MayWriteOnce = writesOnce && step % 4 != 0;
+            disk.MayStage = stages && step % 8 != 0;
             memory.Submit(transaction, null, 0);
             disk.Submit(transaction, log, (ulong)step);
             transaction.Clear();
             reads.Start(disk, readCache ? 30 : 0);
             reads.AssertEqual();
             states.Add(StoreCompare.Describe(kit, memory));
-            for (int pass = random.Next(12); pass > 0; pass--)
+            for (int pass = random.Next(stages ? 30 : 12); pass > 0; pass--)
             {
                 kit.Loop.Step();
                 sawCompressed |= disk.Compression.Count > 0;
@@ -152,6 +159,7 @@ public sealed class CrashTests
 
         Assert.True(databases.Count > 1);
         Assert.Equal(writesOnce, disk.WrittenOnceBytes > 0);
+        Assert.Equal(stages, disk.StagedBytes > 0);
         Assert.Equal(compression != PoolCompression.None, sawCompressed);
         Assert.Equal(readCache, disk.ReadCache is { Hits: > 0, Errors: > 0 });
         reads.Start(disk, readCache ? 30 : 0); // in flight when the store ends

@@ -32,11 +32,16 @@ public sealed class DifferentialTests
     [InlineData(22, PoolCompression.Zstd, 0.02)]
     [InlineData(1, PoolCompression.None, null, true)]
     [InlineData(5, PoolCompression.Lz4, null, true)]
+    [InlineData(3, PoolCompression.None, null, false, true)]
+    [InlineData(1, PoolCompression.None, null, false, true)]
+    [InlineData(5, PoolCompression.Lz4, null, false, true)]
+    [InlineData(16, PoolCompression.None, 0.0, false, true)]
     public void MemoryAndDiskStoreAgreeAcrossRemountsAndCrashes(
         int seed,
         PoolCompression compression,
         double? readCacheFaults = null,
-        bool writesOnce = false
+        bool writesOnce = false,
+        bool stages = false
     )
     {
         var random = new Random(seed);
@@ -47,6 +52,8 @@ public sealed class DifferentialTests
             DirectWriteBytes = 16 << 10,
             CheckpointBytes = 256 << 10,
             WritesOnceAtAnyLoad = true,
+            StagesAtAnyLoad = true,
+            SeparateJournal = stages,
             DataCacheBytes = seed % 2 * (8 << 20),
             TableCacheBytes = seed / 2 % 2 * (8 << 10),
             Defragmentation = seed % 3 == 2 ? DefragmentationMode.Eager : DefragmentationMode.WhereItPays,
@@ -56,6 +63,7 @@ public sealed class DifferentialTests
             Compression = compression,
             FlashBytes = readCacheFaults is null ? 0 : 6 * CacheLine.Bytes,
             FlashFaults = readCacheFaults ?? 0,
+            DurableLag = stages ? 12 : 0,
         };
         var memory = new MemoryObjectStore(
             kit.Loop,
@@ -70,6 +78,7 @@ public sealed class DifferentialTests
             Compressible = compression != PoolCompression.None,
         };
         bool sawCompressed = false;
+        bool sawStaged = false;
         var setup = new Transaction();
         setup.CreateCollection(TransactionGenerator.Collections[0]);
         setup.CreateCollection(TransactionGenerator.Collections[1]);
@@ -89,12 +98,14 @@ public sealed class DifferentialTests
 
             memory.Submit(transaction, null, 0);
             disk.MayWriteOnce = writesOnce && step % 4 != 0;
+            disk.MayStage = stages && step % 8 != 0;
             disk.Submit(transaction, log, ++token);
             transaction.Clear();
             Assert.True(
                 disk.UnitsInNoBook == 0,
                 $"seed={seed} step={step}: {disk.UnitsInNoBook} units are in no collection's book"
             );
+            sawStaged |= disk.StagedBytes > 0;
             sawCompressed |= disk.Compression.Count > 0;
             if (disk.ReadCache is not null)
             {
@@ -134,6 +145,11 @@ public sealed class DifferentialTests
                 disk.UnitsInNoBook == 0,
                 $"seed={seed} step={step}, after {what}: {disk.UnitsInNoBook} units are in no collection's book"
             );
+            for (int pass = stages ? random.Next(6) : 0; pass > 0; pass--)
+            {
+                kit.Loop.Step(); // commits come, while the data disk lags behind
+            }
+
             if (step % 30 == 29)
             {
                 string expected = StoreCompare.Describe(kit, memory);
@@ -148,6 +164,7 @@ public sealed class DifferentialTests
         // A stale copy would be caught by its checksum here, and be counted as an error of a sound device.
         Assert.Equal((readCacheFaults is not null, readCacheFaults > 0), (sawHits, sawErrors));
         Assert.Equal(compression != PoolCompression.None, sawCompressed);
+        Assert.Equal(stages, sawStaged);
         Assert.Equal(Enumerable.Range(1, (int)token).Select(i => (ulong)i), log.Committed);
         kit.Close(disk);
         kit.Settle();

@@ -13,6 +13,10 @@ internal sealed class RecordingBlockDevice(IEventLoop loop, byte[] image, bool r
     /// <summary>How long each operation takes. Operations take turns, as at the one arm of a hard disk.</summary>
     public TimeSpan AccessTime { get; init; }
 
+    /// <summary>Durable writes land after so many more passes of the loop, so that later operations overtake them.
+    /// </summary>
+    public int DurableLag { get; init; }
+
     public byte[] Image { get; } = image;
 
     public long Length => Image.Length;
@@ -44,8 +48,17 @@ internal sealed class RecordingBlockDevice(IEventLoop loop, byte[] image, bool r
         Assert.True(offset % 4096 == 0 && source.Length % 4096 == 0 && source.Offset % 4096 == 0);
         PageBuffer buffer = source.Buffer!.Retain();
         int issued = Log.Count;
-        Complete(_ =>
+        int lag = durable ? DurableLag : 0;
+        Complete(Land);
+
+        void Land(object? state)
         {
+            if (lag-- > 0)
+            {
+                loop.Post(Land, null);
+                return;
+            }
+
             if (WriteError == 0)
             {
                 source.Span.CopyTo(Image.AsSpan((int)offset));
@@ -57,7 +70,7 @@ internal sealed class RecordingBlockDevice(IEventLoop loop, byte[] image, bool r
 
             buffer.Release();
             completion.OnDone(WriteError == 0 ? source.Length : -WriteError);
-        });
+        }
     }
 
     public void Flush(BlockCompletion completion)

@@ -93,6 +93,9 @@ internal sealed class StoreKit : IDisposable
     /// <summary>See <see cref="RecordingBlockDevice.AccessTime"/>; for the data device.</summary>
     public TimeSpan AccessTime { get; init; }
 
+    /// <summary>See <see cref="RecordingBlockDevice.DurableLag"/>; for the data device.</summary>
+    public int DurableLag { get; init; }
+
     /// <summary>The size of the read cache's device; 0 for no such cache.</summary>
     public long FlashBytes { get; init; }
 
@@ -107,7 +110,12 @@ internal sealed class StoreKit : IDisposable
 
     public DiskObjectStore Open(bool record = false, Func<DiskStoreOptions, DiskStoreOptions>? change = null)
     {
-        Device = new RecordingBlockDevice(Loop, Image, record) { AccessTime = AccessTime, Unreadable = Unreadable };
+        Device = new RecordingBlockDevice(Loop, Image, record)
+        {
+            AccessTime = AccessTime,
+            DurableLag = DurableLag,
+            Unreadable = Unreadable,
+        };
         Flash =
             FlashBytes > 0 ? new MemoryFlash(Loop, FlashBytes) { Failing = FlashFaults, Flipping = FlashFaults } : null;
         DiskStoreOptions options = (change?.Invoke(Options) ?? Options) with

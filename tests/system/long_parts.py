@@ -26,6 +26,7 @@ COSTLY: dict[str, int] = {
     "ErasureSimulationTests.ShardsStayConsistentUnderFaultsWithEveryCode": 30,
     "ForgedShareTests.AForgeryFailsOnlyItsShare": 30,
     "GuestTests.ItsDiskIsNotTakenAwayAndItsGatewayMayRestart": 70,
+    "HardDiskClusterTests.FewCommitsWaitBesideAStreamThatIsAsFastAsTheDisks": 30,
     "IncidentTests.OnlyAnAdministratorGathersFromOtherMachinesAndNeedsNoQuorum": 40,
     "LibiscsiTests.AllSuitesPassAndFewTestsAreSkipped": 60,
     "LibiscsiTests.TheSuitesPassWithBlocksOf4096Bytes": 60,

@@ -197,7 +197,8 @@ internal static class OsdCommands
                         ">COMMIT",
                         "STATUS",
                         ">DB-USED",
-                        ">DB-AVAIL"
+                        ">DB-AVAIL",
+                        ">MEMORY"
                     );
                     foreach (OsdInfo osd in reply.Osds)
                     {
@@ -219,7 +220,8 @@ internal static class OsdCommands
                                 : Terminal.Colored(
                                     Amount.Bytes(osd.Database.AvailableBytes),
                                     osd.Database.State == "ok"
-                                )
+                                ),
+                            osd.Memory is null ? "-" : Amount.Bytes(osd.Memory.TargetBytes)
                         );
                     }
 

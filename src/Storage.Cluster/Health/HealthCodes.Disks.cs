@@ -175,6 +175,21 @@ public static partial class HealthCodes
             "[Convert it](../operate/upgrading.md#convert-old-disks), or mute the code to accept the risk."
         );
 
+    public static HealthCode OsdMemoryLow { get; } =
+        s_disks.Warning(
+            "OSD_MEMORY_LOW",
+            """
+            For five minutes, an OSD has had at least 200 requests a second, and most of them have read its database
+            because [its memory](../operate/nodes.md#the-memory-of-osds) cannot cache their metadata. Such requests are
+            slower, but no data is at risk. The warning ends when the OSD gets more memory, or after 15 minutes with
+            few such requests.
+            """,
+            """
+            If the host has memory to spare, run the command in the details, such as
+            `storage config set osd.3 osd_memory_target 8GiB`. Otherwise add memory to the host, or mute the warning.
+            """
+        );
+
     public static HealthCode OsdReadCacheFailing { get; } =
         s_disks.Warning(
             "OSD_READ_CACHE_FAILING",

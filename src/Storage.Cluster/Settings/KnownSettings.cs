@@ -15,6 +15,9 @@ public static class KnownSettings
     /// <summary>PG copies on an OSD beyond which no pool gets more, whatever it would want.</summary>
     public const int MostGroupsPerOsd = 250;
 
+    /// <summary>The least <see cref="MemoryTarget"/>, in MiB.</summary>
+    public const int LeastMemoryMebibytes = 256;
+
     // It has to stand before the declarations, which fill it in their order.
     private static readonly List<Setting> s_declared = [];
 
@@ -233,10 +236,10 @@ public static class KnownSettings
     public static Setting<long> MemoryTarget { get; } =
         Declare(
             "osd_memory_target",
-            Bytes(leastMebibytes: 256),
-            "1GiB",
-            "memory of an OSD, caches included",
-            "A small server can run a dozen OSDs with that."
+            BytesOrAuto(LeastMemoryMebibytes),
+            "auto",
+            "[memory of an OSD](../operate/nodes.md#the-memory-of-osds), caches included",
+            "The metadata of a full disk needs more memory than an empty one, and guests need most of the host's."
         );
 
     public static Setting<long> ReadCacheLimit { get; } =
@@ -247,6 +250,16 @@ public static class KnownSettings
             "the most that an OSD's [read cache](../operate/nodes.md#the-read-cache-on-a-fast-device) takes of its "
                 + "fast device",
             "The room that the database leaves would else be unused."
+        );
+
+    public static Setting<bool> StageLargeWrites { get; } =
+        Declare(
+            "osd_stage_large_writes",
+            Switch("true", "false"),
+            "true",
+            "beside small writes, [large ones pass the fast device too]"
+                + "(../operate/nodes.md#large-writes-beside-small-ones)",
+            "Small writes would else wait for the hard disk. A fast device that is slow or wears out may do without it."
         );
 
     public static Setting<bool> WriteOnce { get; } =

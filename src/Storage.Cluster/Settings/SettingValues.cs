@@ -79,15 +79,14 @@ internal static class SettingValues
 
     public static SettingValues<bool> Switch(string yes, string no) => Choice(yes, no).As(word => word == yes);
 
-    public static SettingValues<long> Bytes(int leastMebibytes) =>
-        new(
-            "bytes",
-            $"at least {leastMebibytes}MiB",
-            $"is a number of bytes, also as 512MiB or 2GiB, and at least {leastMebibytes}MiB",
-            text => ParseBytes(text) is { } bytes ? (bytes >= (long)leastMebibytes << 20, bytes) : default
-        )
+    /// <summary><c>auto</c> is <see cref="long.MaxValue"/>.</summary>
+    public static SettingValues<long> BytesOrAuto(int leastMebibytes) =>
+        BytesOrAuto() with
         {
-            ToStored = StoredBytes,
+            Range = $"auto, or at least {leastMebibytes}MiB",
+            Demand = $"is auto or a number of bytes, also as 512MiB or 2GiB, and at least {leastMebibytes}MiB",
+            Parse = text =>
+                BytesOrAuto().Parse(text) is (true, var bytes) ? (bytes >= (long)leastMebibytes << 20, bytes) : default,
         };
 
     /// <summary><c>auto</c> is <see cref="long.MaxValue"/>.</summary>

@@ -47,6 +47,10 @@ internal sealed class OsdDiskIndicator(ReactorLoop loop, IBlockDevice device) : 
             .Add(store.DefragmentedBytes);
         page.Counter("storage_disk_written_once_bytes_total", "Small writes that have bypassed the journal")
             .Add(store.WrittenOnceBytes);
+        page.Counter("storage_disk_staged_bytes_total", "Large writes that were committed by a copy in the journal")
+            .Add(store.StagedBytes);
+        page.Counter("storage_disk_held_commits_total", "Commits that waited for a large write or for a full journal")
+            .Add(store.HeldCommits);
         page.Gauge("storage_disk_cache_bytes", "In memory")
             .Add(store.DataCacheBytes, ("kind", "data"))
             .Add(store.MetadataBytes, ("kind", "metadata"));

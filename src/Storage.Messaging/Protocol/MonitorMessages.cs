@@ -444,6 +444,9 @@ public sealed record OsdStatistics(
     /// <summary>How its devices have answered; sent only together with <see cref="Database"/>.</summary>
     public IReadOnlyList<DeviceReport> Devices { get; init; } = [];
 
+    /// <summary>Its memory target; sent only together with <see cref="Database"/>.</summary>
+    public OsdMemory Memory { get; init; }
+
     /// <summary>What is wrong with its store; sent only together with <see cref="Database"/>.</summary>
     public StoreFaults Faults { get; init; } = StoreFaults.None;
 
@@ -542,6 +545,8 @@ public sealed record OsdStatistics(
             {
                 writer.WriteInt64(group.OutdatedObjects);
             }
+
+            Memory.Encode(writer);
         }
     }
 
@@ -659,7 +664,7 @@ public sealed record OsdStatistics(
             groups[i] = groups[i] with { OutdatedObjects = reader.ReadTally() };
         }
 
-        return read;
+        return reader.Remaining > 0 ? read with { Memory = OsdMemory.Decode(ref reader) } : read;
     }
 
     private static PgStatistics[] WithLosses(PgStatistics[] groups, ref WireReader reader)

@@ -124,6 +124,7 @@ internal sealed partial class AdminQueries
                     }
                     : null,
                 Database = OsdDiskReplies.DatabaseOf(report),
+                Memory = OsdDiskReplies.MemoryOf(report),
                 Disks = { OsdDiskReplies.DisksOf(report) },
                 Devices = { OsdDiskReplies.DevicesOf(leader.Statistics, osd.Id, clock()) },
                 Sickness = OsdDiskReplies.SicknessOf(leader.Statistics.Sick.Find(osd.Id)),

@@ -85,4 +85,14 @@ internal static class OsdDiskReplies
 
         return info;
     }
+
+    /// <summary>The memory target of an OSD; null if it has not reported one.</summary>
+    public static OsdMemoryInfo? MemoryOf(OsdStatistics? report) =>
+        report?.Memory is { TargetBytes: > 0 } memory
+            ? new OsdMemoryInfo
+            {
+                TargetBytes = (ulong)memory.TargetBytes,
+                Source = memory.Source.ToString().ToLowerInvariant(),
+            }
+            : null;
 }

@@ -4,8 +4,8 @@ using Storage.Messaging;
 
 namespace Storage.Monitor.Status;
 
-/// <summary>The health checks of what lies under OSDs: their databases' room, their read caches, and their disks'
-/// SMART data.</summary>
+/// <summary>The health checks of what lies under OSDs: their databases' room, their memory, their read caches, and
+/// their disks' SMART data.</summary>
 internal static class OsdDiskHealth
 {
     private const string MakeRoom =
@@ -27,6 +27,7 @@ internal static class OsdDiskHealth
         string OnHost(OsdId osd) => hostOf(osd) is { } host ? $" on host {host}" : "";
         JudgeDatabases(findings, map, reports, OnHost);
         JudgeDisks(findings, reports, OnHost);
+        JudgeMemory(findings, map, reports, OnHost);
         Sickness.SickDiskHealth.Judge(findings, statistics.Sick, OnHost);
         OsdStatistics[] damaged = [.. reports.Where(one => one.Faults.Damage.Length > 0)];
         HealthReport.Add(
@@ -100,6 +101,36 @@ internal static class OsdDiskHealth
         string Describe(OsdStatistics report) =>
             $"{report.Osd}{onHost(report.Osd)} has {Size(report.Database!.RoomBytes)} left for its database, "
             + $"which takes {Size(report.Database.UsedBytes)} of a file system of {Size(report.Database.TotalBytes)}";
+    }
+
+    private static void JudgeMemory(
+        List<HealthFinding> findings,
+        ClusterMap map,
+        OsdStatistics[] reports,
+        Func<OsdId, string> onHost
+    )
+    {
+        OsdStatistics[] low = [.. reports.Where(one => one.Memory.MissPercent > 0 && map.IsUp(one.Osd))];
+        HealthReport.Add(
+            findings,
+            HealthCodes.OsdMemoryLow,
+            $"{HealthReport.Plural(low.Length, "osd")} with too little memory: most requests read the database",
+            [.. low.Select(one => Describe(one.Osd, one.Memory))],
+            "if the host has memory to spare, give it to the OSD with the command in the details; otherwise add memory"
+        );
+
+        string Describe(OsdId osd, OsdMemory memory) =>
+            $"{osd}{onHost(osd)} reads its database for {memory.MissPercent} % of its requests, with a target of "
+            + Size(memory.TargetBytes)
+            + (memory.Source == MemorySource.Host ? ", its share of a quarter of the host" : "")
+            + ": "
+            + (
+                memory.ExceedsUnit
+                    ? $"on that host run 'systemctl set-property storage-osd@{osd.Value}.service MemoryMax=infinity "
+                        + "MemoryHigh=infinity', then "
+                    : ""
+            )
+            + $"'storage config set {osd} osd_memory_target {memory.AdvisedBytes >> 30}GiB'";
     }
 
     // Several OSDs may share one disk; each of them reports it.

@@ -14,12 +14,12 @@ namespace Storage.ObjectStore.Disk;
 /// </summary>
 /// <remarks>
 /// A transaction is encoded into the open journal batch and applied to memory at once. Batches go to the ring one at a
-/// time with a durable write, which commits them. Large writes go to free space first. Small ones stay in memory
-/// (overlay) until a checkpoint brings them, merged, to their old place or to newly allocated space; then the block
-/// maps, attributes and omap entries that changed go to the database in one batch, and the journal up to there is given
-/// up. Of what the last checkpoint refers to, only blocks whose whole new content the journal holds are overwritten, so
-/// replaying the journal over it is safe any number of times. Each of these duties has a class of its own;
-/// <see cref="StoreParts"/> lists them.
+/// time with a durable write, which commits them. Large writes go to free space first, unless they are staged
+/// (<see cref="WriteStaging"/>). Small ones stay in memory (overlay) until a checkpoint brings them, merged, to their
+/// old place or to newly allocated space; then the block maps, attributes and omap entries that changed go to the
+/// database in one batch, and the journal up to there is given up. Of what the last checkpoint refers to, only blocks
+/// whose whole new content the journal holds are overwritten, so replaying the journal over it is safe any number of
+/// times. Each of these duties has a class of its own; <see cref="StoreParts"/> lists them.
 /// </remarks>
 public sealed class DiskObjectStore
     : IObjectStore,
@@ -27,6 +27,7 @@ public sealed class DiskObjectStore
         IMemoryTarget,
         IReadCachingStore,
         IScrubbedStore,
+        IStagingStore,
         IWatchedStore,
         IWriteOnceStore,
         IDisposable
@@ -337,6 +338,9 @@ public sealed class DiskObjectStore
     }
 
     /// <inheritdoc/>
+    public bool IsMetadataCacheFull => _parts.Records.IsFull;
+
+    /// <inheritdoc/>
     public ReadCacheFigures? ReadCache => _parts.ReadCache?.Figures;
 
     /// <inheritdoc/>
@@ -370,6 +374,23 @@ public sealed class DiskObjectStore
 
     /// <summary>Bytes of small writes that have bypassed the journal since the store was opened.</summary>
     public long WrittenOnceBytes => _parts.WriteOnce.Blocks * StoreLimits.BlockSize;
+
+    /// <inheritdoc/>
+    public bool MayStage
+    {
+        get => _parts.Staging.IsAllowed;
+        set => _parts.Staging.IsAllowed = value;
+    }
+
+    /// <inheritdoc/>
+    public byte Backlog => _parts.Staging.Backlog;
+
+    /// <summary>Bytes of large writes that the journal has got a copy of since the store was opened.</summary>
+    public long StagedBytes => _parts.Staging.Bytes;
+
+    /// <summary>Transactions whose commit has waited for the data disk since the store was opened: for a large write,
+    /// their own or an earlier one, or for room in the journal.</summary>
+    public long HeldCommits => _parts.Journal.HeldTransactions;
 
     /// <summary>Bytes that data read before takes in memory.</summary>
     public long DataCacheBytes => _parts.Cache.Bytes;

@@ -109,6 +109,10 @@ public sealed record DiskStoreOptions
     /// simulator.</summary>
     public bool WritesOnceAtAnyLoad { get; init; }
 
+    /// <summary>With <see cref="IStagingStore.MayStage"/>, do so with any journal and without small writes; for tests
+    /// and the simulator.</summary>
+    public bool StagesAtAnyLoad { get; init; }
+
     /// <summary>When objects that small writes have scattered are put in order again.</summary>
     public DefragmentationMode Defragmentation { get; init; } = DefragmentationMode.WhereItPays;
 

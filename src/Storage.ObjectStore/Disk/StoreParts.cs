@@ -16,6 +16,7 @@ internal sealed class StoreParts : IDisposable
     private readonly BlockInstaller _installer;
     private readonly MountedJournal _mounted = new();
     private readonly StepRunner _steps;
+    private readonly DataWriter _writer;
     private readonly WriteBack _writeBack;
     private readonly DirtyState _dirty;
     private readonly DirtyMetadataLimit _pressure;
@@ -73,7 +74,7 @@ internal sealed class StoreParts : IDisposable
         References = new UnitReferences(Space, Freed);
 
         // The ways to the disk: the journal, large writes, and write-back of small ones.
-        var writer = new DataWriter(device, super, Health, ready: OnDataReady);
+        DataWriter writer = _writer = new DataWriter(device, super, Health, ready: OnDataReady);
         var sideWrites = new GatheredWrites(writer, Pool, areSideWrites: true);
         Journal = new Journal(
             loop,
@@ -87,6 +88,7 @@ internal sealed class StoreParts : IDisposable
             full: () => Checkpointer!.Request(),
             written: OnCommitted
         );
+        Staging = new WriteStaging(loop, Journal, Memory, journalDevice is not null, options.StagesAtAnyLoad);
         var packing = new PackQueue(
             loop,
             Pool,
@@ -181,6 +183,7 @@ internal sealed class StoreParts : IDisposable
             Memory,
             _writeBack,
             packing,
+            Staging,
             Objects,
             _dirty,
             _snapshot,
@@ -248,6 +251,7 @@ internal sealed class StoreParts : IDisposable
                 writer,
                 WriteOnce,
                 sideWrites,
+                Staging,
                 Pool,
                 options.DirectWriteBytes
             ),
@@ -320,6 +324,8 @@ internal sealed class StoreParts : IDisposable
     public Journal Journal { get; }
 
     public WriteOncePolicy WriteOnce { get; }
+
+    public WriteStaging Staging { get; }
 
     public Committer Committer { get; }
 
@@ -431,6 +437,7 @@ internal sealed class StoreParts : IDisposable
         }
 
         Journal.Abandon();
+        _writer.Abandon();
         _mounted.End();
         _databaseThread.Stop();
         Scrub.Stop();

@@ -108,6 +108,11 @@ public static class ClusterMetrics
                 .Add(device.StallMs / 1000, of, ("used_for", device.Role));
         }
 
+        if (osd.Memory is { } memory)
+        {
+            page.Gauge("storage_osd_memory_target_bytes", "The memory target in force").Add(memory.TargetBytes, of);
+        }
+
         if (osd.Database is { } database)
         {
             page.Gauge("storage_osd_database_size_bytes", "Its database's file system").Add(database.TotalBytes, of);

@@ -6,9 +6,10 @@ using Storage.Reactor;
 namespace Storage.Osd;
 
 /// <summary>
-/// Where clients' large writes wait, in the order of arrival, while the <see cref="LargeWriteWindow"/> is full. Once a
-/// write is in its PG's log, everything behind it waits for it: in that PG, on the connections to the other members,
-/// in their journals and in their disks. Here it holds up only later operations on its own object.
+/// Where clients' large writes wait, in the order of arrival, while the <see cref="LargeWriteWindow"/> is full or the
+/// <see cref="BacklogPace"/> forbids them. Once a write is in its PG's log, everything behind it waits for it: in that
+/// PG, on the connections to the other members, in their journals and in their disks. Here it holds up only later
+/// operations on its own object.
 /// </summary>
 internal sealed class LargeWriteQueue
 {
@@ -128,7 +129,7 @@ internal sealed class LargeWriteQueue
         int bytes = write.Data.Length;
         if (window == long.MaxValue)
         {
-            return true;
+            return _state.Backlogs.TryTake(write);
         }
 
         for (int i = _counted.Count - 1; i >= 0; i--)
@@ -139,7 +140,7 @@ internal sealed class LargeWriteQueue
             }
         }
 
-        if (_counted.Count > 0 && _countedBytes + bytes > window)
+        if ((_counted.Count > 0 && _countedBytes + bytes > window) || !_state.Backlogs.TryTake(write))
         {
             return false;
         }
@@ -189,7 +190,7 @@ internal sealed class LargeWriteQueue
         return operation;
     }
 
-    // For when no write ends: a turn runs out, or the small writes stop.
+    // For when no write ends: a turn runs out, the small writes stop, or the pace allows the next one.
     private void ArmTimer()
     {
         if (_timer is null && _waiting.Count > 0 && _state.IsRunning)

@@ -64,6 +64,8 @@ internal sealed class GroupHost(
 
     public bool ClientsActive => work.ClientsActive;
 
+    public BacklogPace Backlogs => state.Backlogs;
+
     public long BackgroundRoomOf(OsdId osd) => space.BackgroundRoomOf(osd);
 
     public void Reached(RarePath path) => state.RarePaths.Reached(path);

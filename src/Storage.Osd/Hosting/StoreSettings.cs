@@ -3,20 +3,13 @@ using Storage.ObjectStore;
 
 namespace Storage.Osd;
 
-/// <summary>Tells the store what the cluster map says of memory, the read cache, wear and compression.</summary>
+/// <summary>Tells the store what the cluster map says of the read cache, wear and compression.</summary>
 internal sealed class StoreSettings(OsdState state)
 {
     private readonly Dictionary<long, CompressionSettings> _compressions = []; // as the store was told
-    private long _memoryTarget; // likewise
 
     public void Apply()
     {
-        long target = state.Options.MemoryTargetBytes;
-        if (state.Store is IMemoryTarget memory && target != _memoryTarget)
-        {
-            memory.MemoryTargetBytes = _memoryTarget = target;
-        }
-
         if (state.Store is IReadCachingStore caching)
         {
             caching.LimitReadCache(state.Options.ReadCacheLimitBytes);
@@ -25,6 +18,11 @@ internal sealed class StoreSettings(OsdState state)
         if (state.Store is IWriteOnceStore sparing)
         {
             sparing.MayWriteOnce = state.Options.WritesOnce && state.Map!.Level >= FormatLevel.SideWrites;
+        }
+
+        if (state.Store is IStagingStore staging)
+        {
+            staging.MayStage = state.Options.StagesLargeWrites;
         }
 
         if (state.Store is ICompressingStore compressing)

@@ -31,7 +31,7 @@ public static class OsdMessageType
     /// it that the member has to take account of all the same.</summary>
     public const MessageType ReplicaWrite = (MessageType)0x306;
 
-    /// <summary>Answer once durable: version.</summary>
+    /// <summary>Answer once durable: version, [the backlog of the disk u8, unless it is 0].</summary>
     public const MessageType ReplicaWriteReply = (MessageType)0x307;
 
     /// <summary>Primary → acting member: promise not to serve another primary for a while.</summary>

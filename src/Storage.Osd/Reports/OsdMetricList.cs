@@ -29,6 +29,8 @@ internal static class OsdMetricList
         page.Gauge("storage_osd_queue_operations", "Operations under way").Add(operations.Count);
         page.Counter("storage_osd_metadata_fetches_total", "Reads of metadata that other threads did for the loop")
             .Add(state.Store.Fetcher.Fetches);
+        page.Counter("storage_osd_fetching_operations_total", "Clients' operations that have waited for such a read")
+            .Add(counted.FetchingOperations);
         page.Counter("storage_osd_metadata_blocking_reads_total", "Blocks of metadata whose read stopped the loop")
             .Add(state.Store.Fetcher.BlockingReads);
         page.Gauge("storage_osd_hosted_pgs", "PGs on this disk").Add(groups.Count);

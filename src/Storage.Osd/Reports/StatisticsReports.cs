@@ -14,6 +14,7 @@ internal sealed class StatisticsReports(
     DiskSpace space,
     DatabaseRoom database,
     DiskWatch disk,
+    MemoryTarget memory,
     StoreScrubs storeScrubs,
     OperationsUnderWay operations,
     TierPolicy tiers
@@ -111,6 +112,7 @@ internal sealed class StatisticsReports(
             EmptyDisks = state.Options.EmptyDisks(),
             Devices = disk.TakeReports(),
             Faults = disk.TakeFaults() with { Damage = storeScrubs.Damage },
+            Memory = memory.Report,
             Shards = ShardFigures(),
             ResharingGroups = groups.Resharing,
             Tiers = tiers.Statistics(),

@@ -107,7 +107,13 @@ internal sealed class BackgroundWork : IBackgroundTurns
         _work.Capacity = _capacity.Capacity;
         while (_state.IsRunning && _work.TryDispatch(now, out WorkItem? item))
         {
-            if (item!.Run())
+            // A disk that stages commits copies before it has written them, so their end does not slow the next down.
+            if (item!.Class is WorkClass.Recovery or WorkClass.Backfill && _state.Backlogs.Own is > 0 and byte backlog)
+            {
+                _work.PauseUntil(now + BacklogPace.TimeFor(item.Cost, backlog));
+            }
+
+            if (item.Run())
             {
                 _work.Finish(item, now);
             }

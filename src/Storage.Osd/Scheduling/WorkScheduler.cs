@@ -138,8 +138,8 @@ internal sealed class WorkScheduler
         _dispatched[(int)WorkClass.Client] += (long)cost;
     }
 
-    /// <summary>Holds background work back until a time, so that clients can be measured alone.</summary>
-    public void PauseUntil(TimeSpan until) => _pausedUntil = until.TotalSeconds;
+    /// <summary>Holds background work back at least until a time, while clients are active.</summary>
+    public void PauseUntil(TimeSpan until) => _pausedUntil = Math.Max(_pausedUntil, until.TotalSeconds);
 
     /// <summary>Queues an item; <see cref="TryDispatch"/> hands it out.</summary>
     /// <param name="owner">With whom it is cancelled.</param>

@@ -513,7 +513,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
 
     private ObjectStore.Disk.DiskObjectStore MountRealStore(NodeLoop loop, Random random)
     {
-        _real ??= new RealDisk(Cluster.NextRandom(), _uuid);
+        _real ??= new RealDisk(Cluster.NextRandom(), _uuid, Cluster.Scenario.Staging);
         ObjectStore.Disk.DiskObjectStore store = _real.Open(loop, CompleteOnDevice, found =>
             Cluster.Coverage.Count(found)
         );

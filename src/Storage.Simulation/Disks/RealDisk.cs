@@ -9,6 +9,9 @@ namespace Storage.Simulation.Disks;
 /// a temporary folder. All of the store's work runs on the loop, so a seed still repeats itself.</summary>
 internal sealed class RealDisk : IDisposable
 {
+    private const long JournalBytes = 1 << 20;
+    private const long DataOffset = (1 << 20) + JournalBytes;
+
     private readonly string _folder = Directory.CreateTempSubdirectory("storage-simulation-").FullName;
     private readonly DiskStoreOptions _options;
     private (DeviceImage Image, Dictionary<string, byte[]> Files) _backup;
@@ -16,15 +19,15 @@ internal sealed class RealDisk : IDisposable
     private (ulong Transactions, JournalDamage Damage) _promised;
     private bool _wasFaulty;
 
-    public RealDisk(Random random, Guid id)
+    public RealDisk(Random random, Guid id, bool stages)
     {
         // Small enough that a run goes round the ring, and has large writes and checkpoints.
         _options = new DiskStoreOptions
         {
-            JournalBytes = 1 << 20,
+            JournalBytes = JournalBytes,
             CheckpointBytes = 128 << 10 << random.Next(3),
             CheckpointInterval = TimeSpan.FromSeconds(2),
-            DirectWriteBytes = 8 << 10 << random.Next(3),
+            DirectWriteBytes = (stages ? 4 : 8) << 10 << random.Next(3),
 
             // An operation waits if the database's cache lacks a block. That must depend neither on a compaction's
             // thread nor on evictions, which follow random keys.
@@ -33,6 +36,7 @@ internal sealed class RealDisk : IDisposable
             InlineCheckpoints = true,
             InlineCompression = true,
             WritesOnceAtAnyLoad = random.Next(2) == 0,
+            StagesAtAnyLoad = stages,
             Pool = new BufferPool(idleBudget: 0),
         };
         DiskObjectStore.Format(_folder, DeviceImage.Length, id, _options);
@@ -67,9 +71,17 @@ internal sealed class RealDisk : IDisposable
             count("journal.side_writes");
         }
 
+        if (_store is { StagedBytes: > 0 })
+        {
+            count("journal.staged");
+        }
+
         _backup = (Image.Copy(), Directory.GetFiles(Database).ToDictionary(file => file, File.ReadAllBytes));
         var loop = new MountLoop(process);
-        var device = new SimulatedDevice(Image, end => (loop.IsMounting ? AtOnce : complete)(end));
+        var device = new SimulatedDevice(Image, end => (loop.IsMounting ? AtOnce : complete)(end))
+        {
+            SlowFrom = _options.StagesAtAnyLoad ? DataOffset : long.MaxValue,
+        };
         _store = loop.Mount(() => DiskObjectStore.OpenAsync(loop, device, Database, _options));
         JournalDamage found = _store.JournalDamage;
         if (!_wasFaulty && (_store.DurableTransactions < _promised.Transactions || found.RottenAt > 0))

@@ -11,7 +11,7 @@ namespace Storage.Simulation.Processes;
 
 /// <summary>A process's disk: traced, and closed to a process that is dead. Where the process has a real
 /// store, the memory store follows it as a model that checkers can look into, also after the process's end.</summary>
-internal sealed class NodeStore : IObjectStore, IWatchedStore, IWriteOnceStore, IStoreCompletion
+internal sealed class NodeStore : IObjectStore, IStagingStore, IWatchedStore, IWriteOnceStore, IStoreCompletion
 {
     private readonly NodeLoop _loop;
     private readonly MemoryObjectStore _inner;
@@ -73,6 +73,14 @@ internal sealed class NodeStore : IObjectStore, IWatchedStore, IWriteOnceStore, 
         get => _front is IWriteOnceStore { MayWriteOnce: true };
         set => (_front as IWriteOnceStore)?.MayWriteOnce = value;
     }
+
+    public bool MayStage
+    {
+        get => _front is IStagingStore { MayStage: true };
+        set => (_front as IStagingStore)?.MayStage = value;
+    }
+
+    public byte Backlog => (_front as IStagingStore)?.Backlog ?? 0;
 
     private bool IsReal => _front != _inner;
 

@@ -61,6 +61,22 @@ internal static class AmnesiaScenarios
     /// <summary>The same on an erasure code.</summary>
     public static Scenario ShardDevices { get; } = WithCode(Devices, 2, 2) with { Name = "shard-devices" };
 
+    /// <summary>Production stores that commit large writes before their slow disks have them, and lose power.</summary>
+    public static Scenario Staging { get; } =
+        Devices with
+        {
+            Name = "staging",
+            Staging = true,
+            Faults = NamedScenarios.Mix(
+                (FaultKind.PowerLoss, 3),
+                (FaultKind.CrashAtEffect, 3),
+                (FaultKind.SlowDisk, 2),
+                (FaultKind.HungDisk, 0.5),
+                (FaultKind.OsdOut, 1),
+                (FaultKind.PoolSplit, 0.5)
+            ),
+        };
+
     private static Scenario WithCode(Scenario scenario, int data, int parity) =>
         ErasureScenarios.WithCode(scenario, new(data, parity, Cluster.StripeLayout.BlockBytes));
 }

@@ -796,6 +796,7 @@ internal static class NamedScenarios
         AmnesiaScenarios.ShardAmnesia,
         AmnesiaScenarios.Devices,
         AmnesiaScenarios.ShardDevices,
+        AmnesiaScenarios.Staging,
     ];
 
     public static SortedDictionary<FaultKind, double> Mixed =>

@@ -122,6 +122,10 @@ public sealed record Scenario
     /// <summary>Whether OSDs run the production store on a simulated device, instead of a store in memory.</summary>
     public bool RealStores { get; init; }
 
+    /// <summary>Whether those stores stage their large writes, on devices that are slow but for their journals.
+    /// </summary>
+    public bool Staging { get; init; }
+
     /// <summary>Bytes in one Raft message; 1 for one entry each.</summary>
     public long RaftAppendBytes { get; init; } = 1 << 20;
 
@@ -446,6 +450,7 @@ public sealed record Scenario
             ("freed_ms", FreedAfter.TotalMilliseconds),
             ("vary", Varies ? 1 : 0),
             ("real_stores", RealStores ? 1 : 0),
+            ("staging", Staging ? 1 : 0),
             ("fragile_pool", HasFragilePool ? 1 : 0),
             ("vary_disks", DisksVary ? 1 : 0),
             ("objects", Objects),
@@ -523,6 +528,7 @@ public sealed record Scenario
             "read_ms" => this with { ReadLatency = TimeSpan.FromMilliseconds(number) },
             "freed_ms" => this with { FreedAfter = TimeSpan.FromMilliseconds(number) },
             "real_stores" => this with { RealStores = number != 0 },
+            "staging" => this with { Staging = number != 0 },
             "fragile_pool" => this with { HasFragilePool = number != 0 },
             "vary_disks" => this with { DisksVary = number != 0 },
             "vary" => this with { Varies = number != 0 },

@@ -94,6 +94,20 @@ internal sealed class ConfigVerb(MapLeader leader)
                     return change.Refuse(RefusalReason.NotAllowedNow, unprotected);
                 }
 
+                if (
+                    request.Key == KnownSettings.MemoryTarget.Name
+                    && value == "auto"
+                    && draft.Base.Level < FormatLevel.AutoMemory
+                )
+                {
+                    return change.Refuse(
+                        RefusalReason.NotAllowedNow,
+                        "daemons of the earlier release cannot read 'auto' here, so finish the upgrade first "
+                            + "('storage upgrade finish'). Upgraded OSDs use it already where no number is set "
+                            + $"('storage config rm {section} {request.Key}')"
+                    );
+                }
+
                 draft.SetConfiguration(key, value);
                 draft.Log(
                     EventLevel.Info,

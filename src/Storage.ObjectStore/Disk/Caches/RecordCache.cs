@@ -32,6 +32,9 @@ internal sealed class RecordCache(SlabSupply supply) : IDisposable
     /// <summary>False while its budget is too small to keep anything.</summary>
     public bool IsOn => Math.Min(_objects.Budget, _chunks.Budget) >= 2L * supply.SlabBytes;
 
+    /// <summary>True if records of either kind push older ones out.</summary>
+    public bool IsFull => !_objects.HasRoom || !_chunks.HasRoom;
+
     /// <summary>Sets the bytes that it may take; shrinking happens in steps, by <see cref="Trim"/>.</summary>
     public void SetBudget(long bytes)
     {

@@ -38,7 +38,8 @@ internal sealed unsafe class RecordRing(SlabSupply supply) : IDisposable
     /// <summary>Bytes that it has taken.</summary>
     public long Bytes => (long)(_index.Count + _slabs.Count) << _slabShift;
 
-    private bool HasRoom => Bytes + supply.SlabBytes <= Budget;
+    /// <summary>False once it has taken its budget.</summary>
+    public bool HasRoom => Bytes + supply.SlabBytes <= Budget;
 
     /// <summary>Whether a key is cached.</summary>
     public bool Contains(ReadOnlySpan<byte> key) => _slabs.Count > 0 && Find(key, HashOf(key)) is not null;

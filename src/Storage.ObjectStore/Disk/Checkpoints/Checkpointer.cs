@@ -18,6 +18,7 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="memory">Says how far the journal may grow.</param>
 /// <param name="writeBack">The first stage.</param>
 /// <param name="packing">Writes that a snapshot fixes as they are.</param>
+/// <param name="staging">Writes that only the journal has, until the data disk gets to them.</param>
 /// <param name="objects">Tells whether there are shards, which older builds do not know.</param>
 /// <param name="dirty">Tells whether another one is needed.</param>
 /// <param name="snapshot">The second stage.</param>
@@ -37,6 +38,7 @@ internal sealed class Checkpointer(
     MemoryBudget memory,
     WriteBack writeBack,
     PackQueue packing,
+    WriteStaging staging,
     OnodeCache objects,
     DirtyState dirty,
     CheckpointSnapshot snapshot,
@@ -153,6 +155,11 @@ internal sealed class Checkpointer(
         {
             Request();
         }
+        else if (staging.NeedsCheckpoint)
+        {
+            Start(paced: false);
+            writeBack.Hurry();
+        }
         else if (journal.BytesSinceCheckpoint >= memory.CheckpointBytes)
         {
             Start(paced: true);
@@ -186,10 +193,15 @@ internal sealed class Checkpointer(
     }
 
     /// <summary>Hands the snapshot to the database once all it contains is durable in the journal, or needs no place
-    /// there.</summary>
+    /// there, and once the data disk has its staged writes.</summary>
     public void Advance()
     {
-        if (_stage == Stage.WaitForJournal && health.IsRunning && !journal.IsAwaited(snapshot.State.LastTransaction))
+        if (
+            _stage == Stage.WaitForJournal
+            && health.IsRunning
+            && !journal.IsAwaited(snapshot.State.LastTransaction)
+            && !staging.IsAwaited(snapshot.State.LastTransaction)
+        )
         {
             _stage = Stage.Database;
             HandToDatabase(snapshot.Changes);

@@ -52,6 +52,8 @@ internal sealed class Journal
     private ulong _nextSequence = 1;
     private long _head; // ring positions grow for ever; the place is the remainder by the ring's length
     private long _tail;
+    private bool _isHeld; // the first batch waits for the data disk, and all others with it
+    private ulong _lastHeld;
 
     /// <summary>An empty journal; a mount tells it where it stands.</summary>
     /// <param name="loop">The store's loop.</param>
@@ -108,6 +110,9 @@ internal sealed class Journal
 
     /// <summary>True while the next batch waits for a checkpoint to make room in the ring.</summary>
     public bool LacksRoom { get; private set; }
+
+    /// <summary>Transactions that have waited for a large write, or for a checkpoint to make room.</summary>
+    public long HeldTransactions { get; private set; }
 
     /// <summary>True if every transaction was written, or given up.</summary>
     public bool IsEmpty => _queue.Count == 0 && _open.Transactions == 0;
@@ -212,6 +217,7 @@ internal sealed class Journal
     /// writing.</summary>
     public void AcknowledgeUnplaced(in StoreState state)
     {
+        EndHold();
         while (
             _queue.TryPeek(out JournalBatch? batch)
             && batch.Position < 0
@@ -278,7 +284,7 @@ internal sealed class Journal
     /// not.</summary>
     private void Reserve(int bytes)
     {
-        if (_open.Length + bytes <= _open.Capacity && _open.SideBytes < StagingBytes)
+        if (_open.Length + bytes <= _open.Capacity && _open.SideBytes < StagingBytes && _open.Length <= StagingBytes)
         {
             return;
         }
@@ -295,14 +301,15 @@ internal sealed class Journal
         }
     }
 
-    // Small writes stay in the memory of their batch until the next checkpoint.
+    // Small writes stay in the memory of their batch until the next checkpoint, so none shares that of a large one.
     private void CloseOpenBatch()
     {
         _sideWrites.Start();
         JournalBatch batch = _open;
-        _open = batch.TryFollow(LeastStaging, out PageBuffer? behind, out int start)
-            ? NewBatch(behind, start)
-            : NewBatch(_pool.Rent(StagingBytes), 0);
+        _open =
+            batch.Length <= StagingBytes && batch.TryFollow(LeastStaging, out PageBuffer? behind, out int start)
+                ? NewBatch(behind, start)
+                : NewBatch(_pool.Rent(StagingBytes), 0);
         _queue.Enqueue(batch);
         Place(batch);
     }
@@ -378,9 +385,11 @@ internal sealed class Journal
         JournalBatch batch = _queue.Peek();
         if (batch.IsInRing || batch.PendingData > 0 || !Place(batch))
         {
+            _isHeld |= !batch.IsInRing;
             return;
         }
 
+        EndHold();
         (_writing, _writingSince) = (batch, _loop.Now);
         Span<byte> bytes = batch.Span;
         bytes[batch.Length..batch.PaddedLength].Clear();
@@ -391,6 +400,15 @@ internal sealed class Journal
             durable: true,
             _completion
         );
+    }
+
+    private void EndHold()
+    {
+        if (_isHeld)
+        {
+            HeldTransactions += (long)(_lastTransaction - Math.Max(_lastHeld, _durableTransaction));
+            (_lastHeld, _isHeld) = (_lastTransaction, false);
+        }
     }
 
     private void OnWritten(int result)

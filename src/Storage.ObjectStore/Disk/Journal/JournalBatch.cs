@@ -11,7 +11,7 @@ namespace Storage.ObjectStore.Disk;
 /// Batches lie one behind the other in one buffer, each at a page of its own and with a reference on it, so that
 /// nothing is copied when one is closed and the next begins.
 /// </remarks>
-internal sealed class JournalBatch
+internal sealed class JournalBatch : IDataWaiter
 {
     private PageBuffer _buffer;
     private int _start;
@@ -97,11 +97,10 @@ internal sealed class JournalBatch
 
     public int PaddedLength => (Length + StoreLimits.BlockSize - 1) & ~(StoreLimits.BlockSize - 1);
 
-    /// <summary>A large write or a side write of its transactions begins.</summary>
+    /// <inheritdoc/>
     public void BeginData(bool isSideWrite) => _ = isSideWrite ? ++PendingSideWrites : ++PendingData;
 
-    /// <summary>Such a write has ended.</summary>
-    /// <returns>True if it was the last one of its kind.</returns>
+    /// <inheritdoc/>
     public bool EndData(bool isSideWrite) => (isSideWrite ? --PendingSideWrites : --PendingData) == 0;
 
     public void Retain() => References++;

@@ -3,17 +3,22 @@ using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
 
-/// <summary>Brings writes to the units they were given: large ones before the batch that tells of them is written, and
-/// side writes beside it. Loop only.</summary>
+/// <summary>Brings writes to the units they were given: large ones before the batch that tells of them is written, side
+/// writes beside it, and staged ones as the disk gets to them. Loop only.</summary>
 /// <param name="device">Where to.</param>
 /// <param name="super">Says where a unit is.</param>
 /// <param name="health">Learns of writes that fail.</param>
-/// <param name="ready">Called when a batch has no more of one of these kinds under way.</param>
+/// <param name="ready">Called when a waiter has no more of one of these kinds under way.</param>
 internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHealth health, Action ready)
 {
     private const int BlockSize = StoreLimits.BlockSize;
+
+    // Enough to keep the disk busy. Reads and write-back would wait behind more.
+    private const int MostStagedAtDevice = 8 << 20;
+    private readonly Queue<DirectCompletion> _staged = new(); // in flight, but not given to the device yet
     private readonly Stack<DirectCompletion> _pool = new();
     private readonly List<DirectCompletion> _inFlight = [];
+    private long _stagedAtDevice;
 
     /// <summary>Writes under way.</summary>
     public int Count => _inFlight.Count;
@@ -33,13 +38,13 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
     }
 
     /// <summary>Starts the writes of one step.</summary>
-    /// <param name="batch">The batch that waits for them.</param>
+    /// <param name="waiter">The batch or the staged write that waits for them.</param>
     /// <param name="runs">Where they go.</param>
     /// <param name="data">All blocks as they are, page-aligned.</param>
     /// <param name="packed">What goes to the runs that are blobs; null if none is.</param>
     /// <param name="isSideWrite">See <see cref="JournalBatch.PendingSideWrites"/>.</param>
     public void Write(
-        JournalBatch batch,
+        IDataWaiter waiter,
         ReadOnlySpan<DirectRun> runs,
         BufferSegment data,
         PageBuffer? packed,
@@ -53,7 +58,7 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
             if (run.Blob is null)
             {
                 int bytes = (int)run.Count * BlockSize;
-                Write(batch, run.Start, data.Slice(at, bytes), isSideWrite);
+                Write(waiter, run.Start, data.Slice(at, bytes), isSideWrite);
                 at += bytes;
                 continue;
             }
@@ -73,24 +78,54 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
                 r++;
             }
 
-            Write(batch, run.Start, packed!.Slice(run.PackedAt, (int)count * BlockSize), isSideWrite);
+            Write(waiter, run.Start, packed!.Slice(run.PackedAt, (int)count * BlockSize), isSideWrite);
         }
     }
 
-    private void Write(JournalBatch batch, long start, BufferSegment data, bool isSideWrite)
+    /// <summary>The store is closed: gives back the memory of the writes that the device has not got.</summary>
+    public void Abandon()
+    {
+        while (_staged.TryDequeue(out DirectCompletion? io))
+        {
+            _inFlight.Remove(io);
+            io.Data.Buffer!.Release();
+        }
+    }
+
+    private void Write(IDataWaiter waiter, long start, BufferSegment data, bool isSideWrite)
     {
         DirectCompletion io = _pool.TryPop(out DirectCompletion? pooled) ? pooled : new DirectCompletion(this);
         data.Buffer!.Retain();
-        io.Start(batch, start, data, isSideWrite);
+        io.Start(waiter, start, data, isSideWrite);
         _inFlight.Add(io);
-        batch.BeginData(isSideWrite);
-        device.Write(super.UnitOffset(start), data, durable: true, io);
+        waiter.BeginData(isSideWrite);
+        if (io.IsStaged)
+        {
+            _staged.Enqueue(io);
+            SendStaged();
+        }
+        else
+        {
+            Send(io);
+        }
+    }
+
+    private void Send(DirectCompletion io) => device.Write(super.UnitOffset(io.First), io.Data, durable: true, io);
+
+    private void SendStaged()
+    {
+        while (_stagedAtDevice < MostStagedAtDevice && health.IsRunning && _staged.TryDequeue(out DirectCompletion? io))
+        {
+            _stagedAtDevice += WriteStaging.WeightOf(io.Data.Length);
+            Send(io);
+        }
     }
 
     private void OnWritten(DirectCompletion io, int result)
     {
         _inFlight.Remove(io);
-        JournalBatch batch = io.Batch!;
+        IDataWaiter waiter = io.Waiter!;
+        _stagedAtDevice -= io.IsStaged ? WriteStaging.WeightOf(io.Data.Length) : 0;
         bool good = result == (int)io.Count * BlockSize;
         io.Data.Buffer!.Release();
         _pool.Push(io);
@@ -104,15 +139,19 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
             health.Fail(DeviceResult.Failure("data write", io.Count * BlockSize, result));
         }
 
-        if (good && batch.EndData(io.IsSideWrite))
+        if (good && waiter.EndData(io.IsSideWrite))
         {
             ready();
         }
+
+        SendStaged();
     }
 
     private sealed class DirectCompletion(DataWriter writer) : BlockCompletion
     {
-        public JournalBatch? Batch { get; private set; }
+        public IDataWaiter? Waiter { get; private set; }
+
+        public bool IsStaged => Waiter is WriteStaging.StagedWrite;
 
         public long First { get; private set; }
 
@@ -122,9 +161,9 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
 
         public BufferSegment Data { get; private set; }
 
-        public void Start(JournalBatch batch, long first, BufferSegment data, bool isSideWrite)
+        public void Start(IDataWaiter waiter, long first, BufferSegment data, bool isSideWrite)
         {
-            Batch = batch;
+            Waiter = waiter;
             First = first;
             IsSideWrite = isSideWrite;
             Data = data;

@@ -53,7 +53,8 @@ internal sealed class PackJob(IEventLoop loop, Action<object?> done, Compression
     /// <summary>The transaction's record names units with 64 bits.</summary>
     public bool IsWide { get; init; }
 
-    public JournalBatch? Batch { get; private set; }
+    /// <summary>The batch with its record, unless it is staged.</summary>
+    public IDataWaiter? Waiter { get; private set; }
 
     /// <summary>The write's whole blocks, page-aligned; holds a reference.</summary>
     public BufferSegment Data { get; private set; }
@@ -83,20 +84,20 @@ internal sealed class PackJob(IEventLoop loop, Action<object?> done, Compression
     }
 
     /// <summary>Cuts a write into parts; there is one at least.</summary>
-    /// <param name="batch">Where its transaction is.</param>
+    /// <param name="waiter">Waits for it.</param>
     /// <param name="data">Its whole blocks, page-aligned; a reference is taken over.</param>
     /// <param name="runs">The units it was given.</param>
     /// <param name="checksums">Of its blocks.</param>
     /// <param name="packed">Room for as much; taken over.</param>
     public void Prepare(
-        JournalBatch batch,
+        IDataWaiter waiter,
         BufferSegment data,
         ReadOnlySpan<DirectRun> runs,
         ReadOnlySpan<uint> checksums,
         PageBuffer packed
     )
     {
-        (Batch, Data, Runs, Checksums, Packed) = (batch, data, runs.ToArray(), checksums.ToArray(), packed);
+        (Waiter, Data, Runs, Checksums, Packed) = (waiter, data, runs.ToArray(), checksums.ToArray(), packed);
         int blocks = data.Length / StoreLimits.BlockSize;
         var parts = new List<PackPart>((blocks / Blob.MostBlocks) + 2);
         int part;

@@ -95,25 +95,31 @@ internal sealed class PackQueue
         return job;
     }
 
+    /// <summary>The job for a staged write, whose record has the plain data and stays as it is.</summary>
+    public PackJob PlanStaged(CompressionSettings settings, long pool, long first) =>
+        new(_loop, _packed, settings, pool) { FirstBlock = first };
+
     /// <summary>Sends a write that was applied to be compressed.</summary>
     /// <param name="job">The write.</param>
-    /// <param name="record">Where its transaction is; its batch waits.</param>
+    /// <param name="waiter">The batch of its transaction, or the staged write.</param>
+    /// <param name="metaAt">Where in the batch the transaction's steps begin.</param>
     /// <param name="data">Its blocks, page-aligned; a reference is taken.</param>
     /// <param name="runs">The units it was given.</param>
     /// <param name="checksums">Of its blocks.</param>
     public void Start(
         PackJob job,
-        in JournalRecord record,
+        IDataWaiter waiter,
+        int metaAt,
         BufferSegment data,
         ReadOnlySpan<DirectRun> runs,
         ReadOnlySpan<uint> checksums
     )
     {
-        job.MetaAt += record.MetaAt;
+        job.MetaAt += metaAt;
         data.Buffer!.Retain();
-        job.Prepare(record.Batch, data, runs, checksums, _pool.Rent(data.Length));
+        job.Prepare(waiter, data, runs, checksums, _pool.Rent(data.Length));
         _jobs.Add(job);
-        record.Batch.BeginData(isSideWrite: false);
+        waiter.BeginData(isSideWrite: false);
         if (_inline is not null)
         {
             _loop.Post(_packInline, job);
@@ -164,31 +170,40 @@ internal sealed class PackQueue
             return;
         }
 
-        JournalBatch batch = job.Batch!;
+        IDataWaiter waiter = job.Waiter!;
         _runs.Clear();
         _checksums.Clear();
         if (!job.IsFixed && _install(job, _runs, _checksums))
         {
-            _meta.Clear();
-            DirectFormat.WriteRuns(
-                _meta,
-                job.FirstBlock,
-                CollectionsMarshal.AsSpan(_runs),
-                CollectionsMarshal.AsSpan(_checksums),
-                mayBeBlobs: true,
-                job.IsWide
-            );
-            Span<byte> room = batch.Span.Slice(job.MetaAt, job.MetaLength);
-            _meta.WrittenSpan.CopyTo(room);
-            room[_meta.Length..].Clear();
-            _writer.Write(batch, CollectionsMarshal.AsSpan(_runs), job.Data, job.Packed);
+            if (waiter is JournalBatch batch)
+            {
+                RewriteRecord(job, batch);
+            }
+
+            _writer.Write(waiter, CollectionsMarshal.AsSpan(_runs), job.Data, job.Packed);
         }
         else
         {
-            _writer.Write(batch, job.Runs, job.Data, null);
+            _writer.Write(waiter, job.Runs, job.Data, null);
         }
 
         job.Release();
-        batch.EndData(isSideWrite: false); // its writes are counted by now
+        waiter.EndData(isSideWrite: false); // its writes are counted by now
+    }
+
+    private void RewriteRecord(PackJob job, JournalBatch batch)
+    {
+        _meta.Clear();
+        DirectFormat.WriteRuns(
+            _meta,
+            job.FirstBlock,
+            CollectionsMarshal.AsSpan(_runs),
+            CollectionsMarshal.AsSpan(_checksums),
+            mayBeBlobs: true,
+            job.IsWide
+        );
+        Span<byte> room = batch.Span.Slice(job.MetaAt, job.MetaLength);
+        _meta.WrittenSpan.CopyTo(room);
+        room[_meta.Length..].Clear();
     }
 }

@@ -15,6 +15,9 @@ internal sealed class WritePlan
     /// <summary>One for each Write step, in order.</summary>
     public ReadOnlySpan<DirectWrite> Writes => CollectionsMarshal.AsSpan(_writes);
 
+    /// <summary>The journal has the data of the large writes too. See <see cref="WriteStaging"/>.</summary>
+    public bool IsStaged { get; set; }
+
     /// <summary>All runs.</summary>
     public ReadOnlySpan<DirectRun> Runs => CollectionsMarshal.AsSpan(_runs);
 
@@ -52,6 +55,7 @@ internal sealed class WritePlan
         _runs.Clear();
         _checksums.Clear();
         _runStart = _checksumStart = 0;
+        IsStaged = false;
     }
 
     /// <summary>Adds units to the step that is being added.</summary>

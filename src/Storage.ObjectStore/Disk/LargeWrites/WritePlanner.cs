@@ -15,6 +15,7 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="writer">Writes the others.</param>
 /// <param name="once">Says when small writes are side writes.</param>
 /// <param name="sideWrites">Takes those.</param>
+/// <param name="staging">Says when large writes ride in the journal as well.</param>
 /// <param name="pool">Memory for data that does not lie as the disk wants it.</param>
 /// <param name="leastBytes">Of whole blocks, that make a write a large one.</param>
 internal sealed class WritePlanner(
@@ -25,6 +26,7 @@ internal sealed class WritePlanner(
     DataWriter writer,
     WriteOncePolicy once,
     GatheredWrites sideWrites,
+    WriteStaging staging,
     BufferPool pool,
     int leastBytes
 )
@@ -45,10 +47,37 @@ internal sealed class WritePlanner(
     /// <returns>Bytes of inline data.</returns>
     /// <exception cref="StoreFullException">Nothing is free.</exception>
     /// <exception cref="ArgumentException">It is too large for the journal.</exception>
-    public int Prepare(Transaction transaction)
+    public int Prepare(Transaction transaction) => Prepare(transaction, Stages(transaction));
+
+    private bool Stages(Transaction transaction)
+    {
+        if (transaction.DataLength < leastBytes)
+        {
+            if (transaction.DataLength > 0)
+            {
+                staging.OnSmallWrite();
+            }
+
+            return false;
+        }
+
+        // Clones have to share what is placed at once. After a replay, each would have a copy of a staged write.
+        foreach (ref readonly TransactionStep step in transaction.Steps)
+        {
+            if (step.IsPlacedAtOnce)
+            {
+                return false;
+            }
+        }
+
+        return staging.OnLargeWrite(transaction.DataLength);
+    }
+
+    private int Prepare(Transaction transaction, bool stages)
     {
         _steps.Clear();
         Plan.Clear();
+        Plan.IsStaged = stages;
         long inline = 0;
         ReadOnlySpan<TransactionStep> steps = transaction.Steps;
         bool writesOnce = transaction.DataLength < leastBytes && once.Applies;
@@ -67,7 +96,7 @@ internal sealed class WritePlanner(
         if (inline > StoreLimits.LargestInlineData || _steps.Length + inline > LargestRecord)
         {
             GiveBackRuns();
-            throw TooLarge(inline);
+            return stages ? Prepare(transaction, stages: false) : throw TooLarge(inline);
         }
 
         return (int)inline;
@@ -87,7 +116,7 @@ internal sealed class WritePlanner(
 
             ReadOnlySpan<byte> data = step.Data.Span;
             DirectWrite direct = Plan.Writes[write++];
-            if (direct.Blocks > 0)
+            if (direct.Blocks > 0 && !Plan.IsStaged)
             {
                 int head = (int)(direct.FirstBlock * BlockSize - step.Offset);
                 data[..head].CopyTo(room[at..]);
@@ -133,15 +162,17 @@ internal sealed class WritePlanner(
                 data = aligned.Slice(0, bytes);
             }
 
+            IDataWaiter waiter = Plan.IsStaged ? staging.Begin(record.Batch.LastTransaction, bytes) : record.Batch;
             if (direct.Job is null)
             {
-                writer.Write(record.Batch, Plan.RunsOf(in direct), data, null);
+                writer.Write(waiter, Plan.RunsOf(in direct), data, null);
             }
             else
             {
                 packing.Start(
                     direct.Job,
-                    in record,
+                    waiter,
+                    record.MetaAt,
                     data,
                     Plan.RunsOf(in direct),
                     Plan.ChecksumsFrom(in direct)[..direct.Blocks]
@@ -208,7 +239,7 @@ internal sealed class WritePlanner(
         return (objects.Find(write.Collection, write.Object!)?.Size ?? 0) <= end;
     }
 
-    // Returns the bytes that go to new space.
+    // Returns the bytes that the journal does not get.
     private int PlanWrite(in TransactionStep step, int blocks, long first, bool isSideWrite)
     {
         if (blocks == 0)
@@ -222,11 +253,14 @@ internal sealed class WritePlanner(
         PlaceRaw(data, blocks, isSideWrite);
         long pool = step.Collection.Group.Pool;
         PackJob? job = null;
-        if (
-            !isSideWrite
-            && PackJob.HasParts(first, blocks)
-            && compressions.TryGet(pool, out CompressionSettings settings)
-        )
+        CompressionSettings settings = default!;
+        bool packs = !isSideWrite && PackJob.HasParts(first, blocks) && compressions.TryGet(pool, out settings);
+        if (Plan.IsStaged)
+        {
+            _steps.WriteInt32(0); // as for a small write
+            job = packs ? packing.PlanStaged(settings, pool, first) : null;
+        }
+        else if (packs)
         {
             job = packing.Plan(_steps, settings, pool, first, Plan.NewRuns, Plan.NewChecksums);
         }
@@ -241,7 +275,7 @@ internal sealed class WritePlanner(
 
         once.Count(isSideWrite ? blocks : 0);
         Plan.EndWrite(first, blocks, job, isSideWrite);
-        return data.Length;
+        return Plan.IsStaged ? 0 : data.Length;
     }
 
     /// <summary>Gives blocks their space and checksums, as they are. Checksums that came with the data are not computed

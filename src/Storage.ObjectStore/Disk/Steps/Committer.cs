@@ -49,7 +49,7 @@ internal sealed class Committer(
             return;
         }
 
-        if (dataLength < transaction.DataLength)
+        if (dataLength < transaction.DataLength || planner.Plan.IsStaged)
         {
             planner.StartWrites(transaction, in record);
         }

@@ -19,6 +19,7 @@ internal sealed class DataSteps(OnodeCache objects, BlockMaps maps, SpaceMap spa
             InlineWrite(onode, offset, direct.FirstBlock * BlockSize, ref cursor);
             ApplyDirect(onode, in direct, cursor.Plan);
             cursor.Batch.SideBytes += direct.IsSideWrite ? direct.Blocks * BlockSize : 0;
+            cursor.DataOffset += cursor.Plan.IsStaged ? direct.Blocks * BlockSize : 0;
             offset = (direct.FirstBlock + direct.Blocks) * BlockSize;
         }
 

@@ -205,7 +205,8 @@ internal sealed class WriteBack
             }
         }
 
-        return true;
+        // A staged write may still be on its way to the block's place, and would land on top of the newer content.
+        return overlay.Home == 0 || !_inFlight.Any || !_inFlight.Contains(overlay.Home);
     }
 
     /// <summary>Starts what may be written by now.</summary>

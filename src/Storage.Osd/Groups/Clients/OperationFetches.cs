@@ -39,6 +39,7 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
 
         host.Reached(RarePath.OperationWaitedForFetch);
         host.Pools.TakeIdleWait().Begin(operation, retry);
+        host.Counters.FetchingOperations += operation.FetchRounds == 0 && !operation.IsMover ? 1 : 0;
         operation.FetchRounds++;
         return true;
     }

@@ -16,6 +16,9 @@ internal interface IPlacementGroupHost
     /// <summary>For PGs of tiered pools.</summary>
     ITierServices Tiers { get; }
 
+    /// <summary>How far disks are behind their commits.</summary>
+    BacklogPace Backlogs { get; }
+
     /// <summary>What splits have left to do on this disk.</summary>
     PendingSplits Splits { get; }
 

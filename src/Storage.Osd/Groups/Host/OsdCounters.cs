@@ -21,6 +21,9 @@ internal sealed class OsdCounters
 
     /// <summary>Large writes that have waited for their turn, so that small ones need not wait for them.</summary>
     public long DelayedLargeWrites;
+
+    /// <summary>Clients' operations that have waited for metadata from the database.</summary>
+    public long FetchingOperations;
     public long RecoveryBytes;
     public long RecoveryObjects;
     public long ReadErrors;
@@ -47,6 +50,7 @@ internal sealed class OsdCounters
         All.Add("refused_direct_reads", () => RefusedDirectReads);
         All.Add("writes", () => Writes);
         All.Add("delayed_large_writes", () => DelayedLargeWrites);
+        All.Add("fetching_operations", () => FetchingOperations);
         All.Add("recovery_bytes", () => RecoveryBytes);
         All.Add("read_errors", () => ReadErrors);
         All.Add("repaired_errors", () => RepairedErrors);

@@ -342,6 +342,11 @@ internal sealed class ReplicaWrites(
     {
         WireWriter body = state.Begin();
         body.WriteVersion(version);
+        if (host.Backlogs.Own is > 0 and byte backlog)
+        {
+            body.WriteByte(backlog); // older primaries do not read on
+        }
+
         host.Answer(primary, OsdMessageType.ReplicaWriteReply, body);
     }
 

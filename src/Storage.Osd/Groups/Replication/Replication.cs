@@ -477,6 +477,7 @@ internal sealed class Replication : IEntryWriter
     public void HandleReply(OsdId from, ref WireReader reader)
     {
         PgVersion version = reader.ReadPgVersion();
+        _host.Backlogs.Note(from, reader.Remaining > 0 ? reader.ReadByte() : default);
         if (
             _state.Phase == GroupPhase.Active
             && _state.Peers.TryGetValue(from, out PeerState? peer)
