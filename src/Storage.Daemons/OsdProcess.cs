@@ -37,6 +37,7 @@ public sealed class OsdProcess(
     private DaemonWeb? _web;
     private IdentityKeeper? _keeper;
     private LoopThread? _thread;
+    private LoopLoad? _load;
     private DiskObjectStore? _store;
     private OsdDaemon? _daemon;
     private OsdDiskIndicator? _indicator;
@@ -241,6 +242,7 @@ public sealed class OsdProcess(
                 {
                     _daemon!.WriteMetrics(page);
                     OsdDiskIndicator.Write(page, _store!);
+                    LoadMetrics.WriteLoop(page, 0, (_load ??= new LoopLoad(_thread.Loop)).Worked);
                 }),
         }.Start();
         if (points is not null)

@@ -25,6 +25,7 @@ public sealed class ClientSession : IAsyncDisposable
     private readonly List<Task<ClientSession>> _further = []; // locked while it is used
     private readonly CancellationTokenSource _ending = new();
     private Task _auditing = Task.CompletedTask;
+    private LoopLoad? _load;
     private bool _isDisposed;
 
     private ClientSession(LoopThread thread, ObjectClient inner, bool ownsThread)
@@ -244,17 +245,27 @@ public sealed class ClientSession : IAsyncDisposable
     public async Task WriteMetricsAsync(MetricPage page)
     {
         ClientSession[] all = [this, .. Further];
-        (int Pending, TimeSpan Longest)[] each = await Task.WhenAll(
+        (int Pending, TimeSpan Longest, TimeSpan Worked)[] each = await Task.WhenAll(
             all.Select(one =>
-                one.Thread.InvokeAsync(() => Task.FromResult((one.Inner.OperationsPending, one.Inner.LongestWait)))
+                one.Thread.InvokeAsync(() =>
+                    Task.FromResult((one.Inner.OperationsPending, one.Inner.LongestWait, one.ReadWork()))
+                )
             )
         );
+        for (int loop = 0; loop < each.Length; loop++)
+        {
+            LoadMetrics.WriteLoop(page, loop, each[loop].Worked);
+        }
+
         page.Gauge("storage_gateway_loops_running", "Loops that have started").Add(all.Length);
         page.Gauge("storage_gateway_queue_operations", "Operations that wait for an OSD")
             .Add(each.Sum(one => one.Pending));
         page.Gauge("storage_gateway_longest_wait_seconds", "Of any operation, within about the last half minute")
             .Add(each.Max(one => one.Longest).TotalSeconds);
     }
+
+    /// <summary>The CPU time that the client's loop has used; called on that loop.</summary>
+    public TimeSpan ReadWork() => (_load ??= new LoopLoad(Thread.Loop)).Worked;
 
     private static async Task<ObjectClient> StartAsync(
         LoopThread thread,

@@ -33,6 +33,19 @@ public sealed class LatencyHistogram
         Longest = latency > Longest ? latency : Longest;
     }
 
+    /// <summary>Counts all that another histogram has counted.</summary>
+    public void Add(LatencyHistogram other)
+    {
+        for (int i = 0; i < _buckets.Length; i++)
+        {
+            _buckets[i] += other._buckets[i];
+        }
+
+        _sum += other._sum;
+        Count += other.Count;
+        Longest = other.Longest > Longest ? other.Longest : Longest;
+    }
+
     /// <summary>The latency that a share of all do not exceed; the upper end of its bucket, so up to 3 % too
     /// much.</summary>
     /// <param name="share">From 0 to 1.</param>

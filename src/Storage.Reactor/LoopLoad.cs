@@ -45,6 +45,10 @@ public sealed partial class LoopLoad
             ? percent / 100.0
         : throw new NotSupportedException($"STORAGE_LOOP_BUSY_PERCENT is '{text}'; it may be a number from 0 to 100");
 
+    /// <summary>The CPU time that the loop has used since its start. Spinning does not count. It never falls, although
+    /// a loop that loses its core while it spins has spun for longer than it has run.</summary>
+    public TimeSpan Worked => field = ReadWork() is var now && now > field ? now : field;
+
     /// <summary>The share of a core, 0 to 1, that the loop has used since the last call. Spinning does not count.
     /// </summary>
     public double Measure()

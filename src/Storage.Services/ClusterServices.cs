@@ -176,6 +176,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Single objects of a pool; only commands use this.</summary>
     public ObjectService Objects => field ??= new(context);
 
+    /// <summary>Admits a benchmark, and makes and removes its scratch data; only commands use this.</summary>
+    public BenchService Bench => field ??= new(this, S3);
+
     /// <summary>Tells since when all copies of something are known to be equal; only commands use this.</summary>
     public ProofService Proofs => field ??= new(context, Losses);
 }

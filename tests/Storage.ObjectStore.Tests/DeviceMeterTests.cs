@@ -30,6 +30,25 @@ public sealed class DeviceMeterTests
     }
 
     [Fact]
+    public void TheTotalsCountOverlappingRequestsOnceAndOutlastReports()
+    {
+        var meter = new DeviceMeter(_loop, DeviceRole.Data);
+        BlockCompletion read = meter.Begin(DeviceRequestKind.Read),
+            write = meter.Begin(DeviceRequestKind.Write);
+        _loop.RunFor(s_second);
+        read.OnDone(4096);
+        meter.TakeFigures();
+        _loop.RunFor(s_second);
+        Assert.Equal(2 * s_second, meter.Busy);
+
+        write.OnDone(8192);
+        _loop.RunFor(s_second);
+
+        Assert.Equal((2 * s_second, 3 * s_second), (meter.Busy, meter.RequestTime));
+        Assert.Equal((2, 4096), (meter.Requests, meter.ReadBytes));
+    }
+
+    [Fact]
     public void DatabaseWorkStallsOnlyWhileItMakesNoProgress()
     {
         using var devices = new StoreDevices(_loop, new DiskStoreOptions());

@@ -57,6 +57,22 @@ public sealed class PoolScheduleTests
         });
 
     [Fact]
+    public void ItPassesOverTheVolumesOfABenchmarkButNotOverATenantsOfTheSameName() =>
+        World.Run(async () =>
+        {
+            string scratch = BenchNames.VolumeOf("fast", BenchNames.RunOf(7), 0).Name;
+            await World.Volumes.AddTenantAsync("a");
+            await World.Volumes.CreateAsync($"fast/{scratch}", 1);
+            await World.Volumes.CreateAsync($"fast/a/{scratch}", 2);
+            await CreateAsync("fast");
+            await using var gateway = World.Start();
+            await NextRunAsync("fast/all");
+
+            Assert.Empty(await World.Volumes.SnapshotsAsync($"fast/{scratch}"));
+            Assert.NotEmpty(await World.Volumes.SnapshotsAsync($"fast/a/{scratch}"));
+        });
+
+    [Fact]
     public void ATenantCoversOnlyItsNamespaceAndTheScheduleEndsWithThat() =>
         World.Run(async () =>
         {

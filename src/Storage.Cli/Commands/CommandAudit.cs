@@ -22,6 +22,7 @@ internal static class CommandAudit
         "s3",
         "lost",
         "libvirt",
+        "bench",
     ];
 
     // A command that is not listed counts as a change.
@@ -67,7 +68,7 @@ internal static class CommandAudit
             .. parsed.CommandResult.Children.OfType<OptionResult>().Where(option => !option.Implicit),
         ];
         if (
-            words is not [var group, .., var verb]
+            words is not ([var group, ..] and [.., var verb])
             || !s_groups.Contains(group)
             || s_reads.Contains(verb)
             || (s_showOrSet.Contains(verb) && options.All(option => s_neutral.Contains(option.Option.Name)))

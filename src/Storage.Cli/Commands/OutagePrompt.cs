@@ -63,15 +63,22 @@ internal sealed class OutagePrompt(Invocation run)
 
         // The option of confirmation would overrule the guards of data too, so it is not advised.
         ServiceCalls.Warn("to skip this question, end the command with </dev/null");
-        string answer = await Task.Run(() => Terminal.Ask("Go on? [y/N] ", echoes: true), cancellation)
-            .WaitAsync(cancellation);
-        if (answer.Trim().ToUpperInvariant() is not ("Y" or "YES"))
+        if (!await AskAsync(cancellation))
         {
             throw new OperatorException("the change was not made.");
         }
     }
 
-    private static bool HasPerson() =>
+    /// <summary>Asks the person at the terminal whether the command shall go on.</summary>
+    public static async Task<bool> AskAsync(CancellationToken cancellation)
+    {
+        string answer = await Task.Run(() => Terminal.Ask("Go on? [y/N] ", echoes: true), cancellation)
+            .WaitAsync(cancellation);
+        return answer.Trim().ToUpperInvariant() is "Y" or "YES";
+    }
+
+    /// <summary>Whether a person has typed the command, and can answer.</summary>
+    public static bool HasPerson() =>
         !Console.IsInputRedirected
         && !Console.IsOutputRedirected
         && !Console.IsErrorRedirected

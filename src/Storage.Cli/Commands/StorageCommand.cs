@@ -26,6 +26,7 @@ internal static class StorageCommand
         ("audit", AuditCommands.Build),
         ("notify", NativeCommand.IsRunning ? null : NotifyCommands.Build),
         ("rehearse", NativeCommand.IsRunning ? null : RehearseCommand.Build),
+        ("bench", NativeCommand.IsRunning ? null : BenchCommand.Build),
         ("df", SpaceCommands.Build),
         ("share", Shares.ShareCommands.Build),
         ("target", Targets.TargetCommands.Build),

@@ -1,3 +1,5 @@
+using Storage.Cluster;
+using Storage.Hosting;
 using Storage.Machine.Disks;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Device;
@@ -57,6 +59,17 @@ internal sealed class OsdDiskIndicator(ReactorLoop loop, IBlockDevice device) : 
         page.Counter("storage_disk_cache_lookups_total", "Blocks looked for in memory")
             .Add(store.DataCacheLookups.Hits, ("result", "hit"))
             .Add(store.DataCacheLookups.Misses, ("result", "miss"));
+
+        // The database does its own I/O, so its meter sees only probes.
+        foreach (DeviceMeter meter in store.Devices.Where(meter => meter.Role != DeviceRole.Database))
+        {
+            (string, string) role = ("device", meter.Role.ToString().ToLowerInvariant());
+            page.Counter(LoadMetrics.DiskBusy, "Time with a request under way").Add(meter.Busy.TotalSeconds, role);
+            page.Counter(LoadMetrics.DiskRequests, "Reads, writes and flushes").Add(meter.Requests, role);
+            page.Counter(LoadMetrics.DiskRequestTime, "What they took together")
+                .Add(meter.RequestTime.TotalSeconds, role);
+            page.Counter(LoadMetrics.DiskReadBytes, "Read from the device").Add(meter.ReadBytes, role);
+        }
     }
 
     /// <summary>Reads during the first half of each second: that takes no enclosure and no root. Zero ends

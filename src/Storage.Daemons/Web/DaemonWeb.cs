@@ -14,7 +14,7 @@ using Storage.Security;
 
 namespace Storage.Daemons.Web;
 
-/// <summary>A daemon's web server: <c>/metrics</c> and <c>/metrics/ceph</c>, in a secure cluster for identities with
+/// <summary>A daemon's web server: <c>/metrics</c> and the pages below it, in a secure cluster for identities with
 /// <c>cluster r</c>, <c>/stop</c> for those with <c>cluster rw</c>, and <c>/incident</c> for administrators.</summary>
 /// <param name="context">The daemon.</param>
 /// <param name="map">Its newest map; asked on any thread.</param>
@@ -160,6 +160,9 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
             case "/metrics/ceph":
                 await CephMetrics(page, call);
                 break;
+            case LoadMetrics.HostPath:
+                LoadMetrics.WriteHost(page);
+                break;
             default:
                 await Rest(call);
                 return;
@@ -176,6 +179,7 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
         page.Gauge("storage_daemon_crashed", "Whether its last life ended without a stop in order")
             .Add(context.HasCrashed);
         page.Gauge("storage_daemon_map_epoch", "Its newest map").Add(map()?.Epoch.Value ?? 0);
+        LoadMetrics.WriteClock(page);
         page.Counter("storage_daemon_cpu_seconds_total", "Of its process")
             .Add(Environment.CpuUsage.TotalTime.TotalSeconds);
         page.Gauge("storage_daemon_memory_bytes", "Resident, of its process").Add(Environment.WorkingSet);

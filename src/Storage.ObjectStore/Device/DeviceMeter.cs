@@ -13,12 +13,25 @@ public sealed class DeviceMeter(IEventLoop loop, DeviceRole role)
     private readonly Stack<TimedRequest> _spares = new();
     private DeviceFigures _figures;
     private TimeSpan _oldestSince;
+    private TimeSpan _takenBusy;
 
     /// <summary>What the device is used for.</summary>
     public DeviceRole Role => role;
 
     /// <summary>For how long the store has been waiting for the oldest request; zero if there is none.</summary>
     public TimeSpan Stall => OwnStall > OtherStall ? OwnStall : OtherStall;
+
+    /// <summary>For how long at least one request has been under way, since the start.</summary>
+    public TimeSpan Busy => _takenBusy + _figures.Busy + OwnStall;
+
+    /// <summary>The requests that have ended since the start.</summary>
+    public long Requests { get; private set; }
+
+    /// <summary>How long those requests have taken together.</summary>
+    public TimeSpan RequestTime { get; private set; }
+
+    /// <summary>The bytes that those requests have read.</summary>
+    public long ReadBytes { get; private set; }
 
     internal bool IsIdle => _underWay.Count == 0;
 
@@ -32,6 +45,7 @@ public sealed class DeviceMeter(IEventLoop loop, DeviceRole role)
     {
         NoteStall();
         DeviceFigures figures = _figures;
+        _takenBusy += figures.Busy;
         _figures = default;
         return figures;
     }
@@ -56,7 +70,11 @@ public sealed class DeviceMeter(IEventLoop loop, DeviceRole role)
             _oldestSince = loop.Now;
         }
 
-        _figures.Add(request.Kind, new RequestTimes(1, loop.Now - request.Began));
+        TimeSpan took = loop.Now - request.Began;
+        Requests++;
+        RequestTime += took;
+        ReadBytes += request.Kind == DeviceRequestKind.Read ? Math.Max(0, result) : 0;
+        _figures.Add(request.Kind, new RequestTimes(1, took));
         _figures.Bytes += Math.Max(0, result);
         _underWay.Remove(request.Node);
         BlockCompletion? completion = request.Completion;

@@ -228,6 +228,11 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
             ? _requests.RemoveBucketAsync(bucket, cancellation)
             : _requests.RemoveObjectAsync(bucket, key, cancellation);
 
+    /// <summary>Removes an object, and frees its data at once. Only for scratch objects that nobody reads or has
+    /// copied: otherwise deleted data stays for a while, so that readers can finish.</summary>
+    public Task DestroyAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
+        _requests.DestroyObjectAsync(bucket, key, cancellation);
+
     /// <summary>Stores an object of up to 5 GiB.</summary>
     public Task PutAsync(OwnedBucket bucket, string key, Stream content, long length, CancellationToken cancellation)
     {

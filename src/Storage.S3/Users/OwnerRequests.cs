@@ -71,6 +71,35 @@ internal sealed class OwnerRequests(ObjectStack stack)
             cancellation
         );
 
+    internal Task DestroyObjectAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
+        RunAsync(
+            Access(S3Action.DeleteObject, bucket, key),
+            () => true,
+            async (found, outcome) =>
+            {
+                ObjectEntry? entry = await stack.Index.FindWholeAsync(found, key, null, cancellation, false);
+                Removal removal = await stack.Changes.DeleteAsync(
+                    found,
+                    key,
+                    null,
+                    bucket.Owner,
+                    RemovalCondition.None,
+                    cancellation
+                );
+                outcome.AddRemoved(key, removal.VersionId, removal.IsMarker);
+
+                // The index has noted the data as garbage, so a collector removes what is left if this is cut off.
+                if (entry is { IsMarker: false, IsSmall: false } && !removal.IsMarker)
+                {
+                    foreach (Segment segment in entry.Segments)
+                    {
+                        await Chunks.RemoveAsync(stack.Data.Pool, found.Id, segment, cancellation);
+                    }
+                }
+            },
+            cancellation
+        );
+
     internal async Task PutAsync(
         OwnedBucket bucket,
         string key,

@@ -7,10 +7,12 @@ namespace Storage.Services;
 internal static class WholePlaces
 {
     /// <summary>Shares and clones count. What is being removed or imported does not, nor do the old names of moved
-    /// volumes, a mirror's copies, and the volumes that Kubernetes has deleted.</summary>
+    /// volumes, a mirror's copies, the volumes that Kubernetes has deleted, and a benchmark's scratch volumes.
+    /// </summary>
     public static bool Counts(VolumeInfo volume) =>
         volume is { IsRemoving: false, IsImporting: false, MovedTo: null, Mirror.IsCopy: false }
-        && !IsDeletedClaim(volume);
+        && !IsDeletedClaim(volume)
+        && !BenchNames.IsVolume(volume.Name);
 
     /// <summary>Whether Kubernetes has deleted a volume. Any tenant can give its volume the name of a deleted one, and
     /// go on using it.</summary>

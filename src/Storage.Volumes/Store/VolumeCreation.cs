@@ -195,6 +195,10 @@ public sealed class VolumeCreation(VolumeStore store)
         }
     }
 
+    /// <summary>Removes what a killed command has begun under a name that nobody will use again.</summary>
+    public ValueTask RemoveBegunAsync(PoolInfo pool, VolumeName name, CancellationToken cancellation) =>
+        RemoveAbandonedAsync(pool.Id, name, cancellation);
+
     /// <summary>Removes an intent whose command can no longer enter the name.</summary>
     internal async ValueTask ForgetAsync(long pool, string name, string id, CancellationToken cancellation)
     {

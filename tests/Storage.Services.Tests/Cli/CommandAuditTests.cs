@@ -14,6 +14,7 @@ public sealed class CommandAuditTests
     [InlineData("volume meta set vm1 db hush", "volume meta set vm1 db (hidden)")]
     [InlineData("mirror peer import hush", "mirror peer import (hidden)")]
     [InlineData("s3 quota --user ann", "s3 quota --user=ann")] // this lifts her limits
+    [InlineData("bench --pool fast", "bench --pool=fast")]
     [InlineData("volume qos vm1", null)]
     [InlineData("volume snapshot ls vm1", null)]
     [InlineData("osd out 1", null)] // the monitors see that themselves
