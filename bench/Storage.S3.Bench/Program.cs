@@ -42,7 +42,7 @@ if (load == "fill")
     {
         first.Run(signer.Head("PUT", "/" + bucket, "", 0), default);
     }
-    catch (InvalidOperationException error) when (error.Message.Contains("<Code>BucketAlreadyOwnedByYou<"))
+    catch (InvalidOperationException error) when (error.Message.Contains("<Code>BucketAlready"))
     {
         // An earlier turn has made it. Some stores answer 200 then, and others this.
     }

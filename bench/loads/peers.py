@@ -1,6 +1,8 @@
 """Other storage systems, from the programs that are installed. Each runs on loopback in a folder of its own, and has
 every write on three disks, or with parity on four, before it answers."""
+import contextlib
 import glob
+import http.client
 import json
 import os
 import re
@@ -219,12 +221,11 @@ class Minio(Peer):
 
 class Seaweed(Peer):
     """A master, three volume servers that each get every write, and a filer with its S3 gateway. Its buckets ask for
-    fsync."""
+    fsync. Each server also takes the port that is 10 000 above its own."""
 
     name = "SeaweedFS"
     has_volume = False
     has_bucket = True
-    GRPC = 50  # each server's second port is so much higher than its first
 
     def is_installed(self) -> bool:
         return shutil.which("weed") is not None
@@ -241,27 +242,31 @@ class Seaweed(Peer):
         self.serve(
             *("filer", filer, "-defaultStoreDir", f"-master={self.address(master)}", "-defaultReplicaPlacement=002"),
             *("-s3", f"-s3.config={self.folder}/s3.json", "-s3.ip.bind=127.0.0.1", "-s3.port.iceberg=0"),
-            *(f"-s3.port={gateway}", f"-s3.port.grpc={gateway + self.GRPC}"),
-            *(f"-localSocket={self.folder}/filer.sock", f"-s3.localSocket={self.folder}/s3.sock"),
+            *(f"-s3.port={gateway}", f"-localSocket={self.folder}/filer.sock", f"-s3.localSocket={self.folder}/s3.sock"),
         )
         self.wait_for_port(gateway)
-        servers = (master, filer)
-        self.wait_for("three volume servers", lambda: self.shell("volume.list", *servers).count("DataNode 127") >= 6)
-        rule = self.shell("fs.configure -locationPrefix=/buckets/ -replication=002 -fsync -apply", *servers)
+        self.wait_for("first volumes", lambda: self.can_grow(master))
+        rule = self.shell("fs.configure -locationPrefix=/buckets/ -replication=002 -fsync -apply", master, filer)
         if not re.search(r'"fsync":\s+true', rule):
             raise SystemExit(f"{self.name} has not taken the rule for its buckets:\n{rule}")
         self.bucket = {"s3": f"http://127.0.0.1:{gateway}", "s3_region": "us-east-1"}
         self.bucket |= {"s3_access_key": "bench", "s3_secret_key": secret}
 
     def address(self, port: int) -> str:
-        return f"127.0.0.1:{port}.{port + self.GRPC}"
+        return f"127.0.0.1:{port}"
+
+    def can_grow(self, master: int) -> bool:
+        """A young master waits for seconds before it makes a volume, and the first PUTs of a bucket would fail."""
+        with contextlib.closing(http.client.HTTPConnection(self.address(master), timeout=PATIENCE)) as connection:
+            connection.request("GET", "/vol/grow?count=2&replication=002")
+            return connection.getresponse().status == http.HTTPStatus.OK
 
     def serve(self, role: str, port: int, folder_option: str, *options: str) -> None:
         folder = f"{self.folder}/{role}{port}"
         os.mkdir(folder)
         self.spawn(
             *("weed", "-logtostderr", role, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"{folder_option}={folder}"),
-            *(f"-port={port}", f"-port.grpc={port + self.GRPC}", *options),
+            *(f"-port={port}", *options),
         )
         self.wait_for_port(port)
 
