@@ -51,6 +51,8 @@ public sealed class CrashTests
     [InlineData(13, WriteBackPlace.InPlace, PoolCompression.None, false, true, true)]
     [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, false, false, true)]
     [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, false, false, true)]
+    [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, false, false, true, false, true)]
+    [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, false, false, true, false, true)]
     [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, true, false, false, true)]
     [InlineData(14, WriteBackPlace.NewSpace, PoolCompression.None, false, true, false, false, true)]
     [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, true, false, false, true)]
@@ -62,7 +64,8 @@ public sealed class CrashTests
         bool separateJournal = false,
         bool readCache = false,
         bool writesOnce = false,
-        bool stages = false
+        bool stages = false,
+        bool sharesFlushes = false
     )
     {
         var random = new Random(seed);
@@ -73,6 +76,7 @@ public sealed class CrashTests
                 SeparateJournal = separateJournal,
                 WritesOnceAtAnyLoad = true,
                 StagesAtAnyLoad = true,
+                FlushesForEachCommit = sharesFlushes,
             },
             place,
             discard: seed % 2 == 0,

@@ -52,6 +52,7 @@ public sealed class DifferentialTests
             DirectWriteBytes = 16 << 10,
             CheckpointBytes = 256 << 10,
             WritesOnceAtAnyLoad = true,
+            FlushesForEachCommit = seed % 2 == 0,
             StagesAtAnyLoad = true,
             SeparateJournal = stages,
             DataCacheBytes = seed % 2 * (8 << 20),

@@ -40,10 +40,10 @@ public sealed class WriteOnceTests
     }
 
     [Theory]
-    [InlineData(false, 8, true)]
-    [InlineData(true, 8, false)]
-    [InlineData(true, 120, true)]
-    public void FlashThatFlushesForEachCommitWritesOnlyLargeCommitsOnce(bool flushes, int blocksAtOnce, bool expected)
+    [InlineData(false, 2, true)]
+    [InlineData(true, 4, false)]
+    [InlineData(true, 12, true)]
+    public void FlashThatFlushesForEachCommitKeepsTheSmallestCommitsInTheJournal(bool flushes, int blocksAtOnce, bool expected)
     {
         DiskStoreOptions options = StoreKit.Small with { FlushesForEachCommit = flushes, CheckpointBytes = 768 << 10 };
         using var kit = new StoreKit(options, inMemory: true) { AccessTime = TimeSpan.FromMilliseconds(0.2) };
@@ -55,7 +55,7 @@ public sealed class WriteOnceTests
                 target.Write((commit + write) % 16);
             }
 
-            kit.Loop.RunFor(TimeSpan.FromMilliseconds(2));
+            kit.Loop.RunFor(TimeSpan.FromMilliseconds(1.5));
         }
 
         Assert.Equal(expected, target.Store.WrittenOnceBytes > 0);
@@ -71,6 +71,21 @@ public sealed class WriteOnceTests
         Assert.Equal(
             [(8 * BlockBytes, 0), (BlockBytes, 0)],
             kit.Device!.Log.Select(write => (write.Data!.Length, write.Issued))
+        );
+        target.VerifyAndClose();
+    }
+
+    [Fact]
+    public void OnADiskThatFlushesTheyShareOneFlushThatBeginsAfterBoth()
+    {
+        using var kit = new StoreKit(s_always with { FlushesForEachCommit = true });
+        ScatteredObject target = Open(kit);
+        ulong before = target.Store.DurableTransactions;
+        target.Write(3);
+        Assert.True(kit.RunUntil(() => target.Store.DurableTransactions > before));
+        Assert.Equal(
+            [(BlockBytes, false, 0), (BlockBytes, false, 0), (0, false, 2)],
+            kit.Device!.Log.Select(one => (one.Data?.Length ?? 0, one.Durable, one.Issued))
         );
         target.VerifyAndClose();
     }

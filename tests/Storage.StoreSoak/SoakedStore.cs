@@ -92,6 +92,7 @@ internal sealed class SoakedStore(
                 MemoryTargetBytes = memory,
                 WriteBackPlace = place,
                 WritesOnceAtAnyLoad = place == WriteBackPlace.NewSpace,
+                FlushesForEachCommit = true,
                 TableCacheBytes = place == WriteBackPlace.InPlace ? 0 : 64 << 10,
                 Defragmentation =
                     place == WriteBackPlace.Adaptive ? DefragmentationMode.WhereItPays : DefragmentationMode.Eager,

@@ -268,7 +268,7 @@ public static class KnownSettings
             Switch("true", "false"),
             "true",
             "on busy flash, small blocks go straight to free space instead of through the journal",
-            "That saves two fifths of the wear. A disk that needs a flush for each commit does it only for large ones."
+            "That saves two fifths of the wear. A disk that needs flushes does it only for commits of several blocks."
         );
 
     public static Setting<bool> ScrubAutoRepair { get; } =

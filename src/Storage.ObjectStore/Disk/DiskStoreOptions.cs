@@ -98,8 +98,8 @@ public sealed record DiskStoreOptions
     /// <summary>Memory for pages of the space map where there is no target.</summary>
     internal long SpaceCacheBytes { get; init; } = 32 << 20;
 
-    /// <summary>The data device makes a write durable only by a flush of its whole cache. Small commits then go through
-    /// the journal alone, in spite of <see cref="IWriteOnceStore.MayWriteOnce"/>.</summary>
+    /// <summary>The data device makes a write durable only by a flush of its whole cache. A commit and its side writes
+    /// then share one flush, and the smallest commits have no side writes. It decides only speed.</summary>
     public bool FlushesForEachCommit { get; init; }
 
     /// <summary>Where small overwrites of whole blocks go when they leave the journal.</summary>

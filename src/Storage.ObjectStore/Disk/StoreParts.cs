@@ -85,6 +85,7 @@ internal sealed class StoreParts : IDisposable
             Health,
             sideWrites,
             Speed,
+            options.FlushesForEachCommit,
             full: () => Checkpointer!.Request(),
             written: OnCommitted
         );

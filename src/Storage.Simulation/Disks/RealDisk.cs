@@ -36,6 +36,7 @@ internal sealed class RealDisk : IDisposable
             InlineCheckpoints = true,
             InlineCompression = true,
             WritesOnceAtAnyLoad = random.Next(2) == 0,
+            FlushesForEachCommit = id.ToByteArray()[0] % 2 == 0,
             StagesAtAnyLoad = stages,
             Pool = new BufferPool(idleBudget: 0),
         };

@@ -13,7 +13,8 @@ internal readonly record struct JournalRecord(JournalBatch Batch, int MetaAt, in
 
 /// <summary>
 /// The commit path: transactions are grouped into batches, batches go to the ring one at a time with a durable write,
-/// which commits them, in order. Loop only.
+/// which commits them, in order. Where each durable write would flush the disk's cache, a batch and its side writes
+/// are committed by one flush behind them instead. Loop only.
 /// </summary>
 internal sealed class Journal
 {
@@ -31,11 +32,13 @@ internal sealed class Journal
     private readonly StoreHealth _health;
     private readonly GatheredWrites _sideWrites;
     private readonly DiskSpeed _speed;
+    private readonly bool _sharesFlushes;
     private readonly Action _full;
     private readonly Action _written;
     private readonly Queue<JournalBatch> _queue = new();
     private readonly Queue<JournalBatch> _live = new(); // in the ring and perhaps still needed there, in order
     private readonly JournalCompletion _completion;
+    private readonly JournalCompletion _flushCompletion;
     private readonly Action<object?> _pump;
 
     // One for each transaction that is not durable yet.
@@ -44,6 +47,7 @@ internal sealed class Journal
     private JournalBatch _open;
     private JournalBatch? _writing;
     private TimeSpan _writingSince;
+    private bool _isFlushing;
     private bool _pumpScheduled;
     private ulong _epoch;
     private ulong _epochStart = 1;
@@ -64,6 +68,7 @@ internal sealed class Journal
     /// <param name="health">Ends it all.</param>
     /// <param name="sideWrites">Those of the open batch, which start when it is closed.</param>
     /// <param name="speed">Learns how long commits take, if the ring lies on the data device.</param>
+    /// <param name="sharesFlushes">See <see cref="DiskStoreOptions.FlushesForEachCommit"/>.</param>
     /// <param name="full">Called when a batch finds no room before the next checkpoint.</param>
     /// <param name="written">Called after each write to the ring, once its transactions were acknowledged.</param>
     public Journal(
@@ -75,6 +80,7 @@ internal sealed class Journal
         StoreHealth health,
         GatheredWrites sideWrites,
         DiskSpeed speed,
+        bool sharesFlushes,
         Action full,
         Action written
     )
@@ -82,7 +88,8 @@ internal sealed class Journal
         (_loop, _device, _super, _pool) = (loop, device, super, pool);
         (_memory, _health, _full, _written) = (memory, health, full, written);
         (_sideWrites, _speed) = (sideWrites, speed);
-        _completion = new JournalCompletion(this);
+        _sharesFlushes = sharesFlushes && super.JournalId is null; // one flush reaches only one device
+        (_completion, _flushCompletion) = (new JournalCompletion(OnWritten), new JournalCompletion(OnFlushed));
         _pump = _ => Pump();
         _open = new JournalBatch(_pool.Rent(StagingBytes));
     }
@@ -304,8 +311,10 @@ internal sealed class Journal
     // Small writes stay in the memory of their batch until the next checkpoint, so none shares that of a large one.
     private void CloseOpenBatch()
     {
-        _sideWrites.Start();
+        // A batch without a place may be acknowledged by a checkpoint, and then no flush would follow.
         JournalBatch batch = _open;
+        batch.NeedsFlush = _sharesFlushes && batch.SideBytes > 0 && IsNextToPlace(batch) && FindPlace(batch) >= 0;
+        _sideWrites.Start();
         _open =
             batch.Length <= StagingBytes && batch.TryFollow(LeastStaging, out PageBuffer? behind, out int start)
                 ? NewBatch(behind, start)
@@ -333,6 +342,29 @@ internal sealed class Journal
             return true;
         }
 
+        if (!IsNextToPlace(batch))
+        {
+            return false;
+        }
+
+        long start = FindPlace(batch);
+        if (start < 0)
+        {
+            LacksRoom = true;
+            _full();
+            return false;
+        }
+
+        LacksRoom = false;
+        batch.Position = start;
+        batch.Sequence = _nextSequence++;
+        _live.Enqueue(batch);
+        _head = start + batch.PaddedLength;
+        return true;
+    }
+
+    private bool IsNextToPlace(JournalBatch batch)
+    {
         foreach (JournalBatch earlier in _queue)
         {
             if (ReferenceEquals(earlier, batch))
@@ -346,22 +378,16 @@ internal sealed class Journal
             }
         }
 
+        return true;
+    }
+
+    // The position that the next batch would get; -1 if the ring has no room for it.
+    private long FindPlace(JournalBatch batch)
+    {
         int length = batch.PaddedLength;
         long ring = _super.RingLength;
         long start = _head % ring + length > ring ? (_head / ring + 1) * ring : _head;
-        if (length > ring || start + length > _tail + Math.Max(length, _memory.JournalLimit))
-        {
-            LacksRoom = true;
-            _full();
-            return false;
-        }
-
-        LacksRoom = false;
-        batch.Position = start;
-        batch.Sequence = _nextSequence++;
-        _live.Enqueue(batch);
-        _head = start + length;
-        return true;
+        return length > ring || start + length > _tail + Math.Max(length, _memory.JournalLimit) ? -1 : start;
     }
 
     private void Pump()
@@ -397,7 +423,7 @@ internal sealed class Journal
         _device.Write(
             _super.RingOffset + batch.Position % _super.RingLength,
             batch.Slice(batch.PaddedLength),
-            durable: true,
+            durable: !batch.NeedsFlush,
             _completion
         );
     }
@@ -432,15 +458,41 @@ internal sealed class Journal
         CommitIfWhole();
     }
 
+    private void OnFlushed(int result)
+    {
+        _isFlushing = false;
+        if (_health.IsClosed)
+        {
+            return;
+        }
+
+        if (result != 0)
+        {
+            _health.Fail(DeviceResult.Failure("journal flush", 0, result));
+            return;
+        }
+
+        _queue.Peek().NeedsFlush = false;
+        CommitIfWhole();
+    }
+
     private void CommitIfWhole()
     {
         if (
             !_health.IsRunning
+            || _isFlushing
             || !_queue.TryPeek(out JournalBatch? batch)
             || !batch.IsInRing
             || batch.PendingSideWrites > 0
         )
         {
+            return;
+        }
+
+        if (batch.NeedsFlush)
+        {
+            _isFlushing = true;
+            _device.Flush(_flushCompletion);
             return;
         }
 
@@ -459,7 +511,7 @@ internal sealed class Journal
 
     private void Acknowledge(JournalBatch batch)
     {
-        Invariant.Holds(batch.FirstTransaction == _durableTransaction + 1);
+        Invariant.Holds(batch.FirstTransaction == _durableTransaction + 1 && !batch.NeedsFlush);
         _durableTransaction = batch.LastTransaction;
         batch.Durable = true;
         for (int i = 0; i < batch.Transactions; i++)
@@ -490,8 +542,8 @@ internal sealed class Journal
         return (_head, _nextSequence);
     }
 
-    private sealed class JournalCompletion(Journal journal) : BlockCompletion
+    private sealed class JournalCompletion(Action<int> done) : BlockCompletion
     {
-        public override void OnDone(int result) => journal.OnWritten(result);
+        public override void OnDone(int result) => done(result);
     }
 }

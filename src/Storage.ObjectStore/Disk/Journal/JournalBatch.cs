@@ -54,7 +54,7 @@ internal sealed class JournalBatch : IDataWaiter
         Transactions = SideBytes = 0;
         Sequence = FirstTransaction = LastTransaction = 0;
         Position = -1;
-        Durable = IsInRing = false;
+        Durable = IsInRing = NeedsFlush = false;
         Damage = null;
         References = 1;
     }
@@ -83,6 +83,10 @@ internal sealed class JournalBatch : IDataWaiter
 
     /// <summary>Bytes of its side writes that were applied.</summary>
     public int SideBytes { get; set; }
+
+    /// <summary>Its own write and its side writes are not durable by themselves, and the flush behind them has yet to
+    /// end. Only a batch with a place in the ring can need one.</summary>
+    public bool NeedsFlush { get; set; }
 
     /// <summary>Its own write has ended.</summary>
     public bool IsInRing { get; set; }

@@ -110,7 +110,11 @@ internal sealed class DataWriter(IBlockDevice device, Superblock super, StoreHea
         }
     }
 
-    private void Send(DirectCompletion io) => device.Write(super.UnitOffset(io.First), io.Data, durable: true, io);
+    private void Send(DirectCompletion io)
+    {
+        bool isFlushedLater = io is { IsSideWrite: true, Waiter: JournalBatch { NeedsFlush: true } };
+        device.Write(super.UnitOffset(io.First), io.Data, durable: !isFlushedLater, io);
+    }
 
     private void SendStaged()
     {

@@ -2,7 +2,7 @@ namespace Storage.ObjectStore.Disk;
 
 /// <summary>
 /// Decides when small blocks bypass the journal, as side writes: they go to free space at the same time as their batch
-/// goes to the ring. That halves the wear, but it scatters objects, and gives the disk two durable writes for a commit.
+/// goes to the ring. That halves the wear, but it scatters objects, and gives the disk two writes for a commit.
 /// So it is done on flash, under a load at which write-back would scatter them too. Loop only.
 /// </summary>
 /// <param name="speed">Tells flash from a hard disk.</param>
@@ -24,8 +24,8 @@ internal sealed class WriteOncePolicy(
     // One of so many commits has none: only blocks that return to their places unmask a hard disk behind a cache.
     private const int ProbeInterval = 128;
 
-    // Where each durable write takes a flush, the second one slows a smaller commit down more than its bytes would.
-    private const double LeastFlushedBytes = 128 << 10;
+    // A flush of its own takes longer than that of a durable write. A commit of a few blocks saves too little.
+    private const double LeastFlushedBytes = 32 << 10;
     private const double Weight = 1.0 / 64; // of a commit in the mean
     private double _meanCommitBytes;
     private uint _commits;
