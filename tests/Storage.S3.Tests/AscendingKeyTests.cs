@@ -296,6 +296,36 @@ public sealed class AscendingKeyTests : IAsyncLifetime
         Assert.Empty(bucket.Settings.CutRanges!);
     }
 
+    [Fact]
+    public async Task AKeyThatWasRemovedDuringACutAndPutBehindItSurvivesTheMerge()
+    {
+        var changes = new ObjectChanges(new BucketIndex(_index), _options, TimeProvider.System);
+        await EnterAsync(await _index.RecordAsync(Bucket), Keys(0, Capacity + 1));
+        Task? change = null;
+        var watched = new WatchedClient(_world.Cluster)
+        {
+            Before = (_, operation) =>
+                operation.EncodedSteps.IndexOf(IndexCopy.Filling) >= 0 ? change ??= ChangeAsync() : Task.CompletedTask,
+        };
+        Assert.True(await CutAsync(IndexSteps.IndexOf(watched)));
+        BucketRecord bucket = await _index.RecordAsync(Bucket);
+        await EnterAsync(bucket, "z");
+        foreach (string key in Keys(0, Capacity + 1))
+        {
+            await changes.RemoveAsync(bucket, key);
+        }
+
+        Assert.Single((await FillAsync([])).Layout.Ranges);
+        await AssertHoldsAsync(["z"]);
+
+        async Task ChangeAsync()
+        {
+            BucketRecord during = await _index.RecordAsync(Bucket);
+            await EnterAsync(during, "z");
+            await changes.RemoveAsync(during, "z");
+        }
+    }
+
     private static string[] Keys(int first, int count) => [.. Enumerable.Range(first, count).Select(i => $"k{i:d5}")];
 
     private Task<bool> CutAsync(Pool index) =>

@@ -10,8 +10,9 @@ namespace Storage.S3.Buckets;
 /// <summary>Copies the entries of index shards into new shards that nobody else uses yet, and sums up what each of
 /// those holds. For one attempt of the <see cref="Resharder"/>.</summary>
 /// <param name="pool">The pool of indexes.</param>
+/// <param name="source">Says which old shard has a key.</param>
 /// <param name="target">Says which new shard takes a key.</param>
-internal sealed class IndexCopy(Pool pool, IndexLayout target)
+internal sealed class IndexCopy(Pool pool, IndexLayout source, IndexLayout target)
 {
     /// <summary>The state of the new shards.</summary>
     internal static readonly byte[] Filling = "filling"u8.ToArray();
@@ -60,7 +61,7 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
                 .Chunk(KeysAtOnce)
         )
         {
-            await Task.WhenAll(notes.Select(note => CopyKeyAsync(shard, state, note, cancellation)));
+            await Task.WhenAll(notes.Select(note => WorkOffAsync(shard, state, note, cancellation)));
             count += notes.Length;
         }
 
@@ -111,14 +112,36 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
         }
     }
 
-    private async Task CopyKeyAsync(
+    private async Task WorkOffAsync(
         string shard,
         byte[] state,
         KeyValuePair<byte[], byte[]> note,
         CancellationToken cancellation
     )
     {
+        // A note may be older than a cut that has given its key to the next range. The key's entries are there now, and
+        // their absence from this shard must not remove them from the copy.
         byte[] key = IndexNames.KeyOf(note.Key).ToArray();
+        if (source.ShardOf(key) == shard)
+        {
+            await CopyKeyAsync(shard, key, cancellation);
+        }
+
+        // The note stays if the key has changed again. It also stays if this attempt was given up while it stalled:
+        // the note then belongs to the next attempt, which would miss the change without it.
+        ObjectOperation forget = new ObjectOperation()
+            .AddAttribute(OperationCode.CompareAttribute, BucketShards.StateAttribute, state)
+            .Add(OperationCode.CompareOmap, key: note.Key, value: note.Value)
+            .Add(OperationCode.RemoveOmap, key: note.Key);
+        PoolResult forgotten = await pool.ExecuteAsync(shard, forget, cancellation, evenIfFull: true);
+        if (forgotten.Code != ResultCode.GuardFailed)
+        {
+            forgotten.ThrowUnlessOk(shard);
+        }
+    }
+
+    private async Task CopyKeyAsync(string shard, byte[] key, CancellationToken cancellation)
+    {
         string to = target.ShardOf(key);
 
         // The entry of the key itself, and those with a version or an upload behind it.
@@ -148,18 +171,6 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
             }
 
             await CopyAsync(shard, [.. single, 0], pace: null, cancellation);
-        }
-
-        // The note stays if the key has changed again. It also stays if this attempt was given up while it stalled:
-        // the note then belongs to the next attempt, which would miss the change without it.
-        ObjectOperation forget = new ObjectOperation()
-            .AddAttribute(OperationCode.CompareAttribute, BucketShards.StateAttribute, state)
-            .Add(OperationCode.CompareOmap, key: note.Key, value: note.Value)
-            .Add(OperationCode.RemoveOmap, key: note.Key);
-        PoolResult forgotten = await pool.ExecuteAsync(shard, forget, cancellation, evenIfFull: true);
-        if (forgotten.Code != ResultCode.GuardFailed)
-        {
-            forgotten.ThrowUnlessOk(shard);
         }
     }
 

@@ -133,7 +133,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             [.. plan.New.Select((range, i) => new IndexRange(range.From, first + i, range.Shards))]
         );
         var next = new NextIndex(first, plan.New[0].Shards, time.GetUtcNow().ToUnixTimeMilliseconds());
-        var attempt = new Attempt(next, bucket.Layout.ShardsOf(plan.Old), target, state.Removal);
+        var attempt = new Attempt(next, bucket.Layout, bucket.Layout.ShardsOf(plan.Old), target, state.Removal);
         bucket = bucket with
         {
             Next = next,
@@ -189,7 +189,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
     private async ValueTask<bool> CopyAsync(BucketRecord bucket, Attempt attempt, CancellationToken cancellation)
     {
         Begun?.Invoke();
-        var copy = new IndexCopy(pool, attempt.Target);
+        var copy = new IndexCopy(pool, attempt.Source, attempt.Target);
         string first = attempt.Target.FirstShard;
         await Tasks.ForEachAsync(attempt.Old, CopiesAtOnce, async shard =>
         {
@@ -386,5 +386,5 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         return true;
     }
 
-    private sealed record Attempt(NextIndex Next, string[] Old, IndexLayout Target, string Removal);
+    private sealed record Attempt(NextIndex Next, IndexLayout Source, string[] Old, IndexLayout Target, string Removal);
 }
