@@ -151,26 +151,40 @@ public sealed class ClusterBench(ClusterFile cluster, ClientSession session, Adm
     private async Task WithScratchAsync(string what, Func<BenchScratch, Task> work)
     {
         BenchScratch scratch = Service.NewScratch(Warn);
-        bool hasFailed = true;
         try
         {
             await work(scratch);
-            hasFailed = false;
         }
-        finally
+        catch
         {
-            try
+            // The failure that has ended the loads is the one to throw.
+            if (await RemoveAsync(what, scratch) is { } second)
             {
-                Task removal = session.Thread.InvokeAsync(scratch.RemoveAsync);
-                Progress($"removing the scratch {what}", null);
-                await removal;
+                Warn(second.Message);
             }
-            catch (Exception e) when (Failures.Describe(e) is { } why)
-            {
-                // The failure that has ended the loads is the one to throw.
-                string text = $"{why.TrimEnd('.')}. So {CleanAdvice}.";
-                Warn(hasFailed ? text : throw new ServiceException(ErrorCode.Interrupted, text, e));
-            }
+
+            throw;
+        }
+
+        if (await RemoveAsync(what, scratch) is { } failure)
+        {
+            throw failure;
+        }
+    }
+
+    /// <returns>Why something is left, with advice; null if all is gone.</returns>
+    private async Task<ServiceException?> RemoveAsync(string what, BenchScratch scratch)
+    {
+        try
+        {
+            Task removal = session.Thread.InvokeAsync(scratch.RemoveAsync);
+            Progress($"removing the scratch {what}", null);
+            await removal;
+            return null;
+        }
+        catch (Exception e) when (Failures.Describe(e) is { } why)
+        {
+            return new ServiceException(ErrorCode.Interrupted, $"{why.TrimEnd('.')}. So {CleanAdvice}.", e);
         }
     }
 
