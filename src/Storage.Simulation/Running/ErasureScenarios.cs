@@ -44,7 +44,8 @@ public static class ErasureScenarios
         && mix.Name != LinkScenario.Mix.Name
         && mix.Name != LinkScenario.Upkeep.Name
         && mix is { DrawsCode: false, DrawsTiers: false, Layout: null, Tiers.Count: 0 }
-        && mix is { TargetHosts: 0, ShareClients: 0, RealStores: false, TrashShare: 0 };
+        && mix is { TargetHosts: 0, ShareClients: 0, RealStores: false, TrashShare: 0 }
+        && mix.LateOsds == 0; // a short form has no OSDs to hold back
 
     /// <summary>The scenario with a code, and with as many spare OSDs as it had.</summary>
     internal static Scenario WithCode(Scenario scenario, StripeLayout code)
