@@ -10,13 +10,16 @@ namespace Storage.Hosting;
 /// </summary>
 public sealed class StopSignals : IDisposable
 {
+    // timeout(1) signals its child, and then the child's group. No person types that fast.
+    private const long EchoMilliseconds = 50;
+
     private readonly TaskCompletionSource _first = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
     private readonly PosixSignalRegistration[] _registrations;
     private readonly TimeSpan _limit;
     private readonly Action<string> _ends;
     private readonly Timer _overdue;
-    private int _signals;
+    private long _firstAt; // as Environment.TickCount64; 0 before the first signal
 
     /// <summary>Takes the signals over.</summary>
     /// <param name="limit">How long the process may go on after the first one.</param>
@@ -72,8 +75,10 @@ public sealed class StopSignals : IDisposable
     private void OnSignal(PosixSignalContext signal)
     {
         signal.Cancel = true;
+        long now = Environment.TickCount64;
+        long firstAt = Interlocked.CompareExchange(ref _firstAt, now, 0);
         Ask();
-        if (Interlocked.Increment(ref _signals) > 1)
+        if (firstAt != 0 && now - firstAt > EchoMilliseconds)
         {
             End($"a second {signal.Signal} came");
         }

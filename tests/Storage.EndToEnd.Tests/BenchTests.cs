@@ -69,7 +69,9 @@ public sealed class BenchTests(ClusterFixture cluster)
         string[] chunks = await ObjectsAsync("s3.data");
         using Running bench = await StartAsync(step, "--only", only);
 
-        (await Tool.RunAsync("kill", signal, $"{bench.Process.Id}")).Expect();
+        // Twice, as timeout(1) does it.
+        string kill = $"kill {signal} {bench.Process.Id}";
+        (await Tool.RunAsync("bash", "-c", $"{kill}; read -t 0.002 <> <(:); {kill}")).Expect();
 
         Assert.Empty(await bench.EndAsync(130));
         Assert.Empty((await ObjectsAsync("s3.data")).Except(chunks));
@@ -112,6 +114,9 @@ public sealed class BenchTests(ClusterFixture cluster)
         string refusal = (await cluster.PlainAsync([.. s_short, "--data", identity])).Expect(1).Error;
 
         Assert.All(needed, right => Assert.Contains($"'{right}'", refusal, StringComparison.Ordinal));
+        string unswept = (await cluster.PlainAsync(["bench", "--clean", "--data", identity])).Expect(1).Output;
+        Assert.Contains("no pool was searched", unswept, StringComparison.Ordinal);
+        await own.RefusedAsync("not for volumes", "bench", "--pool", "s3.data");
         await own.OkAsync(["auth", "caps", "buyer", .. needed.SelectMany(right => (string[])["--allow", right])]);
         Tool.Result ofBucket = await cluster.PlainAsync([.. s_short, "--data", identity, "--only", "bucket", "--json"]);
         using JsonDocument report = JsonDocument.Parse(ofBucket.Expect().Output);

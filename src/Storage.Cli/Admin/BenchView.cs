@@ -92,7 +92,9 @@ internal sealed class BenchView : IDisposable
     public void Dispose() => Progress.ClearLine();
 
     private static string Redundancy(string text) =>
-        text == "1" ? "1 copy"
+        text.Contains(',', StringComparison.Ordinal)
+            ? "tiers of " + string.Join(" above ", text.Split(',').Select(Redundancy))
+        : text == "1" ? "1 copy"
         : text.Contains('+', StringComparison.Ordinal) ? $"code {text}"
         : $"{text} copies";
 

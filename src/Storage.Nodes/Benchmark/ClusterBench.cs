@@ -124,6 +124,9 @@ public sealed class ClusterBench(ClusterFile cluster, ClientSession session, Adm
         return _report;
     }
 
+    private static string RedundancyOf(PoolInfo pool) =>
+        pool.Tiers.Count > 0 ? string.Join(',', pool.Tiers.Select(tier => tier.Redundancy)) : pool.Redundancy;
+
     private Task<IReadOnlyList<SessionInfo>> ListSessionsAsync(CancellationToken cancellation) =>
         ConnectedDaemons.ListSessionsAsync(cluster, session.Inner.Map!, cancellation);
 
@@ -195,7 +198,7 @@ public sealed class ClusterBench(ClusterFile cluster, ClientSession session, Adm
         CancellationToken cancellation
     )
     {
-        (_report.Pool, _report.Redundancy) = (run.Plan.Pools[0].Name, run.Plan.Pools[0].Redundancy);
+        (_report.Pool, _report.Redundancy) = (run.Plan.Pools[0].Name, RedundancyOf(run.Plan.Pools[0]));
         IReadOnlyList<VolumeName> names = await session.Thread.InvokeAsync(() =>
             scratch.CreateVolumesAsync(run.Settings.Pool, run.Plan, cancellation)
         );
@@ -240,7 +243,7 @@ public sealed class ClusterBench(ClusterFile cluster, ClientSession session, Adm
             return;
         }
 
-        (_report.BucketPool, _report.BucketRedundancy) = (run.Plan.Pools[^1].Name, run.Plan.Pools[^1].Redundancy);
+        (_report.BucketPool, _report.BucketRedundancy) = (run.Plan.Pools[^1].Name, RedundancyOf(run.Plan.Pools[^1]));
         _report.Gateways.Add(gateways.Select(gateway => gateway.Store));
         var workload = new BucketWorkload(gateways, run.Plan, run.Data);
         foreach (BenchLoad load in loads)

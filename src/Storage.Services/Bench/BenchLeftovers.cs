@@ -41,10 +41,22 @@ public sealed class BenchLeftovers
         ClusterMap map = await Context.Client.WaitForMapAsync(Epoch.None, cancellation);
         Capabilities rights = Context.Identity?.RightsIn(map) ?? Capabilities.Everything;
         var sweep = new BenchSweep([], [], []);
+        PoolInfo[] pools =
+        [
+            .. map.VisiblePools.Where(pool =>
+                IsIndex(pool) || !ProtectedPools.IsReserved(map, pool.Name, pool.Application)
+            ),
+        ];
+        PoolInfo[] writable = Array.FindAll(pools, pool => rights.In(pool) == Access.All);
+        if (pools.Length > 0 && writable.Length == 0)
+        {
+            sweep.Problems.Add("no pool was searched for leftovers: that needs 'volumes rw' for it, or 's3 rw'");
+        }
+
         await Task.WhenAll(
-            map.VisiblePools.Where(pool => rights.In(pool) == Access.All)
-                .Where(pool => IsIndex(pool) || !ProtectedPools.IsReserved(map, pool.Name, pool.Application))
-                .Select(pool => TryAsync($"pool {pool.Name} was not searched for leftovers", () => SweepOneAsync(pool)))
+            writable.Select(pool =>
+                TryAsync($"pool {pool.Name} was not searched for leftovers", () => SweepOneAsync(pool))
+            )
         );
         return sweep;
 

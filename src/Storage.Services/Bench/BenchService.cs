@@ -13,6 +13,7 @@ public sealed class BenchService
     // Idle gateways and monitors look for work a few times a second.
     private const double QuietOperationsPerSecond = 50;
     private const double QuietBytesPerSecond = 1 << 20;
+    private const int SecondsOfRates = 6;
 
     private readonly ClusterServices _services;
     private readonly S3Context _s3;
@@ -59,7 +60,17 @@ public sealed class BenchService
 
         if (settings.HasVolumes)
         {
-            await Context.Store.Directory.FindPoolAsync(new VolumeName(settings.Pool, ""), cancellation);
+            Cluster.PoolInfo pool = await Context.Store.Directory.FindPoolAsync(
+                new VolumeName(settings.Pool, ""),
+                cancellation
+            );
+            if (ProtectedPools.IsReserved(map, pool.Name, pool.Application))
+            {
+                throw new ServiceException(
+                    ErrorCode.Invalid,
+                    $"pool {pool.Name} is not for volumes. Give --pool one that is; --bucket-pool takes one of buckets."
+                );
+            }
         }
     }
 
@@ -71,6 +82,14 @@ public sealed class BenchService
     public async Task<BenchPlan> PlanAsync(BenchSettings settings, int cores, CancellationToken cancellation)
     {
         StatusReply status = await Context.Admin().StatusAsync(new(), cancellationToken: cancellation);
+
+        // The rates still show a run that has just ended.
+        for (int waits = 0; waits < SecondsOfRates && HasTraffic(status); waits++)
+        {
+            await Task.Delay(TimeSpan.FromSeconds(1), Context.Time, cancellation);
+            status = await Context.Admin().StatusAsync(new(), cancellationToken: cancellation);
+        }
+
         PoolListReply listed = await Context.Admin().PoolListAsync(new(), cancellationToken: cancellation);
         RefuseNearlyFull(status);
         List<PoolFigures> pools = [];
@@ -100,12 +119,15 @@ public sealed class BenchService
 
     internal static IEnumerable<string> UsesOf(StatusReply status)
     {
-        IoRates io = status.ClientIo ?? new();
-        double operations = io.ReadOpsPerSecond + io.WriteOpsPerSecond;
-        double bytes = io.ReadBytesPerSecond + io.WriteBytesPerSecond;
-        if (operations > QuietOperationsPerSecond || bytes > QuietBytesPerSecond)
+        if (HasTraffic(status))
         {
+            (double operations, double bytes) = TrafficOf(status);
             yield return $"clients make {Amount.Count(operations)} requests a second, with {Amount.Bytes(bytes)}/s";
+        }
+
+        if (status.Osds is { } osds && osds.In > osds.Up)
+        {
+            yield return $"only {osds.Up} of its {osds.Total} OSDs are up";
         }
 
         if (
@@ -134,6 +156,14 @@ public sealed class BenchService
             );
         }
     }
+
+    private static bool HasTraffic(StatusReply status) =>
+        TrafficOf(status) is { Operations: > QuietOperationsPerSecond } or { Bytes: > QuietBytesPerSecond };
+
+    private static (double Operations, double Bytes) TrafficOf(StatusReply status) =>
+        status.ClientIo is { } io
+            ? (io.ReadOpsPerSecond + io.WriteOpsPerSecond, io.ReadBytesPerSecond + io.WriteBytesPerSecond)
+            : default;
 
     private static PoolFigures Writable(PoolListReply listed, string name) =>
         listed.Pools.FirstOrDefault(pool => pool.Name == name) switch

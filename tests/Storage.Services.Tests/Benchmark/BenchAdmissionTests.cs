@@ -105,4 +105,17 @@ public sealed class BenchAdmissionTests
 
         Assert.Equal(uses, BenchService.UsesOf(status).Count());
     }
+
+    [Fact]
+    public void AnOsdThatIsDownIsToldOf()
+    {
+        var osds = new OsdSummary
+        {
+            Total = 6,
+            In = 6,
+            Up = 5,
+        };
+
+        Assert.Equal(["only 5 of its 6 OSDs are up"], BenchService.UsesOf(new StatusReply { Osds = osds }));
+    }
 }
