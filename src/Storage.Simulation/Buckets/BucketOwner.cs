@@ -31,14 +31,16 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
     {
         model.Credentials = (await Users.CreateAsync(User, "", "", "", default)).Keys[0];
         GatewayLink link = NewLink();
-        foreach (string bucket in BucketModel.Buckets)
+
+        // Side by side: on slow disks with tiers, each bucket takes eight seconds.
+        await Task.WhenAll([.. BucketModel.Buckets.Select(MakeAsync), Vault.MakeAsync(link)]);
+
+        async Task MakeAsync(string bucket)
         {
             string? locks = bucket == BucketModel.Versioned ? "x-amz-bucket-object-lock-enabled:true" : null;
             (await link.SendAsync("PUT", $"/{bucket}/", header: locks)).ExpectOk();
             (await link.SendAsync("PUT", $"/{bucket}/?lifecycle", Vault.Lifecycle)).ExpectOk();
         }
-
-        await Vault.MakeAsync(link);
     }
 
     public async Task EndAsync()
