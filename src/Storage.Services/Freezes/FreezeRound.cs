@@ -123,10 +123,10 @@ internal sealed class FreezeRound(
         return FreezeResults.Of(reason is null ? FreezeResults.Frozen : FreezeResults.Failed, guest, reason);
     }
 
-    /// <summary>The guests that have further disks than the volumes.</summary>
+    /// <summary>The frozen guests that have further disks than the volumes.</summary>
     public IEnumerable<GuestRecord> FindPartlyTaken() =>
         _calls
-            .Where(call => call.Step == Step.Held)
+            .Where(call => call.Step is Step.Frozen or Step.Held)
             .Select(call => call.Guest)
             .Where(guest => guest.Disks.Except(Volumes.Select(volume => volume.Uuid.ToString())).Any());
 

@@ -289,7 +289,7 @@ internal sealed class GuestFreezer(VolumeStore store, FreezeOptions options, Cal
                 await (
                     isLast || !round.IsOutdated ? round.FreezeAsync(_silentAgents, cancellation) : Task.CompletedTask
                 );
-                if (isLast || !round.IsOutdated)
+                if (isLast || !(round.IsOutdated || await HasMissedDisksAsync(round)))
                 {
                     await round.ForgetAbsentAsync(cancellation);
                     return round;
@@ -304,5 +304,9 @@ internal sealed class GuestFreezer(VolumeStore store, FreezeOptions options, Cal
             await round.EndAsync();
             await Task.Delay(options.Survey / 3, store.Time, cancellation);
         }
+
+        // An agent writes a guest's notes one by one, and has written them all only when it freezes the guest.
+        async Task<bool> HasMissedDisksAsync(FreezeRound round) =>
+            round.FindPartlyTaken().Any() && (await find()).Count > round.Volumes.Count;
     }
 }

@@ -246,6 +246,22 @@ public sealed class FreezeTests
         });
 
     [Fact]
+    public void ACallBetweenTheAgentsFirstNoteAndItsLastTakesAllDisks() =>
+        Jobs.Run(async () =>
+        {
+            SimulatedGuest guest = await _world.StartGuestAsync("pool/data", "pool/log");
+            await _world.TakeAsync("pool/data@first");
+            Block.VolumeInfo log = (await Jobs.FindAsync("log"))!;
+            GuestRecord note = (await GuestNotes.FindAsync(Jobs.Store.Client, log, default))!;
+            await GuestNotes.ForgetAsync(Jobs.Store.Client, log, note, default);
+
+            await _world.TakeAsync("pool/data@early");
+
+            await _world.ExpectFrozenAsync(guest, "early");
+            Assert.DoesNotContain(_world.Warnings, text => text.Contains("further disks", StringComparison.Ordinal));
+        });
+
+    [Fact]
     public void ATenantReachesNeitherTheGuestNorTheDisksOfOthers() =>
         Jobs.Run(async () =>
         {
