@@ -43,7 +43,11 @@ public sealed class WriteOnceTests
     [InlineData(false, 2, true)]
     [InlineData(true, 4, false)]
     [InlineData(true, 12, true)]
-    public void FlashThatFlushesForEachCommitKeepsTheSmallestCommitsInTheJournal(bool flushes, int blocksAtOnce, bool expected)
+    public void FlashThatFlushesForEachCommitKeepsTheSmallestCommitsInTheJournal(
+        bool flushes,
+        int blocksAtOnce,
+        bool expected
+    )
     {
         DiskStoreOptions options = StoreKit.Small with { FlushesForEachCommit = flushes, CheckpointBytes = 768 << 10 };
         using var kit = new StoreKit(options, inMemory: true) { AccessTime = TimeSpan.FromMilliseconds(0.2) };
