@@ -81,10 +81,12 @@ public sealed class ManyReaderTests
     private async Task ReadAsync(TimeSpan step, CancellationToken cancellation = default)
     {
         var data = new ObjectData(Pool.OfData(_run.Client, _options), _memory, _options, null!);
-        var client = new PacedClient(() =>
+
+        // Awaited here, because a cancelled delay would run what WaitAsync hangs on it in the thread pool.
+        var client = new PacedClient(async () =>
         {
             _mostInUse = Math.Max(_mostInUse, _memory.InUse);
-            return Task.Delay(step, _run.Time, cancellation);
+            await Task.Delay(step, _run.Time, cancellation);
         });
         var sink = new StreamSink(client, _memory);
         await new ObjectReader(data, "bucket", null).ReadAsync(s_segments, 0, ObjectBytes, sink, cancellation);

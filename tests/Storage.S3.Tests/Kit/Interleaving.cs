@@ -20,6 +20,7 @@ internal sealed class Interleaving(int seed, IObjectClient cluster, Interleaving
     private readonly Queue<(SendOrPostCallback Callback, object? State)> _ready = new();
     private readonly List<TaskCompletionSource> _waiting = [];
     private readonly Clock _clock = before?._clock ?? new Clock();
+    private volatile bool _hasLeftThread;
 
     internal TimeProvider Time => _clock;
 
@@ -32,7 +33,11 @@ internal sealed class Interleaving(int seed, IObjectClient cluster, Interleaving
     /// <summary>The pool of indexes for such a process, whose pauses take this run's time.</summary>
     internal Pool Index => Pool.OfIndex(Client, new S3Options(), Time);
 
-    public override void Post(SendOrPostCallback d, object? state) => _ready.Enqueue((d, state));
+    public override void Post(SendOrPostCallback d, object? state)
+    {
+        _hasLeftThread |= Current != this;
+        _ready.Enqueue((d, state));
+    }
 
     /// <summary>Runs until a task is done and nothing else is under way.</summary>
     internal void Run(Func<Task> action)
@@ -44,6 +49,7 @@ internal sealed class Interleaving(int seed, IObjectClient cluster, Interleaving
             Task task = action();
             while (true)
             {
+                Xunit.Assert.False(_hasLeftThread, "a task has gone on in another thread, which no seed can replay");
                 if (_ready.TryDequeue(out (SendOrPostCallback Callback, object? State) next))
                 {
                     next.Callback(next.State);
