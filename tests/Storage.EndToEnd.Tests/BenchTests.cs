@@ -122,7 +122,7 @@ public sealed class BenchTests(ClusterFixture cluster)
         using JsonDocument report = JsonDocument.Parse(ofBucket.Expect().Output);
         Assert.Superset(new HashSet<string?> { "osd_loop", "gateway_loop", "disk" }, KindsOf(LoadsOf(report)[0]));
 
-        await own.OkAsync("daemon", "stop", "s3");
+        await own.OkAsync("daemon", "stop", "s3.0");
         await own.RefusedAsync("no S3 gateway", [.. s_short, "--only", "bucket"]);
         await own.RefusedAsync("more than half of that", "bench", "--size", "1GiB");
         string table = (await cluster.PlainAsync([.. s_short, "--data", identity, "--depth", "1"])).Expect().Output;

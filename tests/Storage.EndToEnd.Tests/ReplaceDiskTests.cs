@@ -16,6 +16,9 @@ public sealed class ReplaceDiskTests(ClusterFixture cluster)
     public async Task WhatOnlyADeadDiskHeldIsGivenUpOnPurposeAndTheDiskIsReplaced()
     {
         await using OwnCluster own = await OwnCluster.UpAsync(cluster, "disk", 40, "--mons", "1", "--osds", "3");
+
+        // Gateways write records of their own now and then, which would count among the missing copies.
+        await own.OkAsync("daemon", "stop", "nbd.0", "s3.0");
         await own.OkAsync(
             "pool",
             "create",
