@@ -77,6 +77,24 @@ public sealed partial class MonitorClusterTests
     }
 
     [Fact]
+    public void AClockThatStepsBackBeforeTheMonitorKnowsTheTimeDatesNothingBeforeTheMap()
+    {
+        using ObjectClient client = ClientOf(_nodes[0]);
+        Assert.True(_loop.RunUntil(() => client.Map is not null, TimeSpan.FromSeconds(10)));
+        var machine = new SteppedClock(_loop.TimeProvider);
+        var follower = new TimeFollower(machine);
+        var answer = new Wire.WireWriter();
+        default(TimeQuestion).Answer(answer, new TimeReading(TimeState.Unknown, TrueTime));
+        follower.OnAnswer(null!, answer.WrittenSpan);
+        follower.OnMap(client.Map!);
+
+        machine.Ahead = -s_step;
+
+        AssertNear(TrueTime, follower.Clock.GetUtcNow());
+        Assert.NotNull(follower.Clock.Judge().Doubt);
+    }
+
+    [Fact]
     public void WithoutAQuorumTheTimeRunsOnAndNothingExpires()
     {
         using ObjectClient client = ClientOf(_nodes[0]);

@@ -52,6 +52,11 @@ public sealed class TimeFollower
 
     private readonly WireWriter _body = new(32);
     private readonly CarriedTime _time;
+
+    // A monitor that has just started gives maps before it knows the time. Their date guards against a clock that
+    // steps back meanwhile. Older monitors get no such floor: they would never end it after a correction of all clocks.
+    private readonly CarriedTime _floor;
+    private bool _isAnswered;
     private TimeQuestion _last;
 
     /// <summary>Begins with the machine's time.</summary>
@@ -59,7 +64,8 @@ public sealed class TimeFollower
     public TimeFollower(TimeProvider machine)
     {
         _time = new CarriedTime(machine);
-        Clock = new ClusterClock(machine, _time.Read);
+        _floor = new CarriedTime(machine);
+        Clock = new ClusterClock(machine, Read);
     }
 
     /// <summary>The cluster's time.</summary>
@@ -95,6 +101,7 @@ public sealed class TimeFollower
         var reader = new WireReader(body);
         reader.ReadVersion(TimeQuestion.FormatVersion, "cluster's time");
         TimeSpan askedAt = TimeReading.ReadSpan(ref reader);
+        _isAnswered = true;
         bool isFirst = _time.Read().State == TimeState.Unknown;
         _time.Take(TimeReading.Decode(ref reader), askedAt);
         if (isFirst && HasErrorChanged())
@@ -110,13 +117,33 @@ public sealed class TimeFollower
         if (
             _time.Read() is { State: TimeState.Unknown } own
             && map.ModifiedUnixMilliseconds is > 0 and < TimeReading.LatestUnixMilliseconds
-            && TimeSpan.FromMilliseconds(map.ModifiedUnixMilliseconds - own.Kept.ToUnixTimeMilliseconds()) is var lead
-            && lead > ClusterClock.Tolerance
         )
         {
-            _time.Take(new TimeReading(TimeState.Unconfirmed, own.Kept + lead), _time.Running);
+            var dated = new TimeReading(
+                TimeState.Unconfirmed,
+                DateTimeOffset.FromUnixTimeMilliseconds(map.ModifiedUnixMilliseconds)
+            );
+            if (IsFarBehind(own, dated))
+            {
+                _time.Take(dated, _time.Running);
+            }
+            else if (_isAnswered)
+            {
+                _floor.Take(dated, _floor.Running);
+            }
         }
     }
+
+    private static bool IsFarBehind(TimeReading own, TimeReading other) =>
+        other.Kept - own.Kept > ClusterClock.Tolerance;
+
+    private TimeReading Read() =>
+        _time.Read() is var own
+        && own.State == TimeState.Unknown
+        && _floor.Read() is var floor
+        && IsFarBehind(own, floor)
+            ? floor
+            : own;
 
     private bool HasErrorChanged() => (Clock.Error - _last.Error).Duration() > ClusterClock.Tolerance;
 }
