@@ -232,6 +232,18 @@ internal sealed class NodeStore : IObjectStore, IStagingStore, IWatchedStore, IW
             {
                 Note((step.Collection, step.Object!), step.Value);
             }
+            else if (step.Code == TransactionCode.SplitCollection)
+            {
+                // A split changes no version: after a crash the OSD finds the object in the old collection.
+                foreach (((CollectionId from, ObjectId id), var change) in _changed.ToArray())
+                {
+                    if (from == step.Collection && PgSplit.Holds(id.Hash, (uint)step.Length, (int)step.Offset))
+                    {
+                        _changed.Remove((from, id));
+                        _changed[(step.DestinationCollection, id)] = change;
+                    }
+                }
+            }
             else if (
                 step.Code == TransactionCode.Move
                 && _changed.TryGetValue(
