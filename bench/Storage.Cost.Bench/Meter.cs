@@ -7,7 +7,7 @@ using Storage.Reactor.Virtual;
 namespace Storage.Cost.Bench;
 
 /// <summary>Counts what a cluster on virtual time does, and prints a line of sums for each phase.</summary>
-internal sealed partial class Meter(bool countsInstructions)
+internal sealed partial class Meter(string folder, bool countsInstructions)
 {
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(10);
 
@@ -93,18 +93,18 @@ internal sealed partial class Meter(bool countsInstructions)
         }
     }
 
-    // By this process to any file, and so by RocksDB too.
-    private static long BytesWritten() =>
-        long.Parse(
-            File.ReadLines("/proc/self/io").First(line => line.StartsWith("wchar:", StringComparison.Ordinal))[6..],
-            CultureInfo.InvariantCulture
-        );
-
     [LibraryImport("callgrind", EntryPoint = "begin_count")]
     private static partial void BeginCount();
 
     [LibraryImport("callgrind", EntryPoint = "end_count", StringMarshalling = StringMarshalling.Utf8)]
     private static partial void EndCount(string name);
+
+    // By this process to any file, and so by RocksDB too. Its text log is left out, because it is flushed by real time.
+    private long BytesWritten() =>
+        long.Parse(
+            File.ReadLines("/proc/self/io").First(line => line.StartsWith("wchar:", StringComparison.Ordinal))[6..],
+            CultureInfo.InvariantCulture
+        ) - Directory.EnumerateFiles(folder, "LOG*", SearchOption.AllDirectories).Sum(log => new FileInfo(log).Length);
 
     private void Count(string phase, int requests, Action work)
     {

@@ -10,7 +10,7 @@ if (
     return 2;
 }
 
-var meter = new Meter(args[2] == "callgrind");
+var meter = new Meter(folder, args[2] == "callgrind");
 meter.Tls = layout.HasTls ? new MeteredTls(meter) : null;
 var cluster = new MeteredCluster(meter, folder, layout);
 if (layout.Loads is [])
