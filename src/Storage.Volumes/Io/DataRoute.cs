@@ -22,12 +22,18 @@ internal sealed class DataRoute(IObjectClient client, ObjectRelay? relay, string
 
     public bool HasHelpers => relay is not null;
 
-    /// <summary>Carries out an operation on the data object of an index; <see cref="End"/> follows.</summary>
-    public ValueTask<OperationResult> ExecuteAsync(long index, in ObjectRequest request, CancellationToken cancellation)
+    /// <summary>Carries out an operation on the data object of an index; <see cref="End"/> follows. Without a relay,
+    /// another client may be named for it.</summary>
+    public ValueTask<OperationResult> ExecuteAsync(
+        long index,
+        in ObjectRequest request,
+        CancellationToken cancellation,
+        IObjectClient? other = null
+    )
     {
         if (relay is null)
         {
-            return request.SendAsync(client, cancellation);
+            return request.SendAsync(other ?? client, cancellation);
         }
 
         _alone = _underWay++ > 0 ? 0 : Math.Min(_alone + 1, AloneInARow);

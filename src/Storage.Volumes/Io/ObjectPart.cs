@@ -73,7 +73,7 @@ internal sealed partial class ObjectPart
         IDataWork? work = _cipher is { IsPlanned: true } ? _cipher : null;
         var request = new ObjectRequest(volume.Info.PoolId, _name, Operation, context, work);
 #pragma warning disable CA2012 // the awaiter is used once, in OnCompleted
-        _awaiter = volume.Route.ExecuteAsync(_index, in request, Cancellation).GetAwaiter();
+        _awaiter = volume.Route.ExecuteAsync(_index, in request, Cancellation, volume.OtherReader).GetAwaiter();
 #pragma warning restore CA2012
         if (_awaiter.IsCompleted)
         {

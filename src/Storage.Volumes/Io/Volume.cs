@@ -126,6 +126,15 @@ public sealed partial class Volume : IVolume, IEncryptsOnSending
     [Experimental(NoPromise.Id)]
     public Action? HeaderRead { get; set; }
 
+    /// <summary>Names another client for a read of a data object, or null for the volume's own. It is asked only while
+    /// no write is under way, and not for a gateway's volume, whose loops share the work by themselves. A later write
+    /// may overtake such a read.</summary>
+    [Experimental(NoPromise.Id)]
+    public Func<IObjectClient?>? ReadClient { get; set; }
+
+    /// <summary>The client for a part that is sent now, if it is not the volume's own.</summary>
+    internal IObjectClient? OtherReader => ReadClient is not null && _writes.First is null ? ReadClient() : null;
+
     /// <summary>The way to its data objects.</summary>
     internal DataRoute Route { get; }
 
