@@ -242,7 +242,8 @@ class Seaweed(Peer):
         self.serve(
             *("filer", filer, "-defaultStoreDir", f"-master={self.address(master)}", "-defaultReplicaPlacement=002"),
             *("-s3", f"-s3.config={self.folder}/s3.json", "-s3.ip.bind=127.0.0.1", "-s3.port.iceberg=0"),
-            *(f"-s3.port={gateway}", f"-localSocket={self.folder}/filer.sock", f"-s3.localSocket={self.folder}/s3.sock"),
+            *(f"-s3.port={gateway}", f"-localSocket={self.folder}/filer.sock"),
+            f"-s3.localSocket={self.folder}/s3.sock",
         )
         self.wait_for_port(gateway)
         self.wait_for("first volumes", lambda: self.can_grow(master))
