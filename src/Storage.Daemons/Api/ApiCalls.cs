@@ -1,15 +1,17 @@
 using System.Diagnostics;
 using Google.Protobuf;
 using Grpc.Core;
+using Grpc.Core.Interceptors;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
+using Storage.Api.Description;
 using Storage.Cluster;
 using Storage.Services;
 
 namespace Storage.Api;
 
 /// <summary>Takes the API's calls to the services, on their loop and in the caller's name.</summary>
-internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
+internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder) : Interceptor
 {
     /// <summary>The header in which an answer tells of something that did not stop the call.</summary>
     public const string WarningHeader = "storage-warning";
@@ -23,20 +25,22 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
     private readonly CallLimit _limit = new();
 
     /// <summary>Runs a call that has one result.</summary>
-    public async Task<TReply> RunAsync<TRequest, TReply>(
+    public override async Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
         TRequest request,
-        ServerCallContext call,
-        Func<ClusterServices, Func<TRequest, Caller, CancellationToken, Task<TReply>>> method
+        ServerCallContext context,
+        UnaryServerMethod<TRequest, TResponse> continuation
     )
-        where TRequest : IMessage
     {
-        TReply reply = default!;
-        List<(string Header, string Text)> warnings = await ServeAsync(request, call, async (caller, cancellation) =>
-            reply = await method(options.Services)(request, caller, cancellation)
+        TResponse reply = default!;
+        List<(string Header, string Text)> warnings = await ServeAsync(
+            (IMessage)request,
+            context,
+            async (caller, cancellation) =>
+                reply = await MethodOf<TRequest, Task<TResponse>>(context)(request, caller, cancellation)
         );
         foreach ((string header, string text) in warnings)
         {
-            call.GetHttpContext().Response.Headers.Append(header, Uri.EscapeDataString(text));
+            context.GetHttpContext().Response.Headers.Append(header, Uri.EscapeDataString(text));
         }
 
         return reply;
@@ -44,20 +48,25 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
 
     /// <summary>Runs a call whose results come one by one. The next is made when the caller has taken the last.
     /// </summary>
-    public Task StreamAsync<TRequest, TReply>(
+    public override Task ServerStreamingServerHandler<TRequest, TResponse>(
         TRequest request,
-        IServerStreamWriter<TReply> replies,
-        ServerCallContext call,
-        Func<ClusterServices, Func<TRequest, Caller, CancellationToken, IAsyncEnumerable<TReply>>> method
-    )
-        where TRequest : IMessage => ServeAsync(request, call, async (caller, cancellation) =>
+        IServerStreamWriter<TResponse> responseStream,
+        ServerCallContext context,
+        ServerStreamingServerMethod<TRequest, TResponse> continuation
+    ) => ServeAsync((IMessage)request, context, async (caller, cancellation) =>
         {
-            await foreach (TReply reply in method(options.Services)(request, caller, cancellation))
+            var method = MethodOf<TRequest, IAsyncEnumerable<TResponse>>(context);
+            await foreach (TResponse reply in method(request, caller, cancellation))
             {
                 // Encrypting and sending is no work for the loop that serves guests.
-                await Task.Run(() => replies.WriteAsync(reply), CancellationToken.None);
+                await Task.Run(() => responseStream.WriteAsync(reply), CancellationToken.None);
             }
         });
+
+    // On the services' loop, because they are made on first use.
+    private Func<TRequest, Caller, CancellationToken, TResult> MethodOf<TRequest, TResult>(ServerCallContext call) =>
+        (Func<TRequest, Caller, CancellationToken, TResult>)
+            ServiceMethods.ByName[ApiContract.OfGrpcPath(call.Method).Name](options.Services);
 
     private async Task<List<(string Header, string Text)>> ServeAsync(
         IMessage request,

@@ -1,9 +1,11 @@
-using System.Reflection;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Storage.Api.Description;
+using Storage.Services;
+using Storage.Services.Tests;
+using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Tools;
 using Xunit;
 
@@ -21,13 +23,26 @@ public sealed partial class ContractTests(ApiFixture api) : IClassFixture<ApiFix
             let service = type.GetProperty("Descriptor")?.GetValue(null) as ServiceDescriptor
             from method in service?.Methods ?? []
             select method.Name;
-        IEnumerable<string> served = ApiContract
-            .Faces.SelectMany(face =>
-                face.GetMethods(BindingFlags.Public | BindingFlags.Instance | BindingFlags.DeclaredOnly)
-            )
-            .Select(method => method.Name);
-        Assert.Equal(declared.Order(), served.Order());
-        Assert.Distinct(served);
+        Assert.Equal(declared.Order(), ApiContract.Methods.Select(method => method.Name).Order());
+        Assert.Equal(declared.Order(), ServiceMethods.ByName.Keys.Order());
+    }
+
+    [Fact]
+    public void EachServiceMethodTakesAndGivesWhatItsRpcDeclares()
+    {
+        ClusterServices services = new VolumeWorld().NewServices();
+        Assert.All(ApiContract.Methods, method =>
+        {
+            MethodDescriptor rpc = method.Descriptor;
+            Type result = rpc.IsServerStreaming ? typeof(IAsyncEnumerable<>) : typeof(Task<>);
+            Type wanted = typeof(Func<,,,>).MakeGenericType(
+                rpc.InputType.ClrType,
+                typeof(Caller),
+                typeof(CancellationToken),
+                result.MakeGenericType(rpc.OutputType.ClrType)
+            );
+            Assert.IsType(wanted, ServiceMethods.ByName[method.Name](services));
+        });
     }
 
     [Fact]

@@ -1,15 +1,21 @@
 using System.Reflection;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
+using Storage.Contracts;
 
 namespace Storage.Api.Description;
 
-/// <summary>What the API serves: every class of this assembly that implements a gRPC service, and their methods.
-/// </summary>
+/// <summary>What the API serves: every gRPC service of the contracts but the monitors', and their methods.</summary>
 internal static class ApiContract
 {
+    /// <summary>The generated base classes. None is ever made, because <see cref="ApiCalls"/> takes their calls.
+    /// </summary>
     public static IReadOnlyList<Type> Faces { get; } =
-    [.. typeof(ApiContract).Assembly.GetTypes().Where(type => BinderOf(type) is not null)];
+    [
+        .. typeof(VolumeApi)
+            .Assembly.GetTypes()
+            .Where(type => type.Namespace == typeof(VolumeApi).Namespace && BinderOf(type) is not null),
+    ];
 
     public static IReadOnlyList<ServiceDescriptor> Services { get; } =
     [
@@ -35,8 +41,7 @@ internal static class ApiContract
     /// <summary>The method that a call has reached, by the name that gRPC's server gives it.</summary>
     public static ApiMethod OfGrpcPath(string path) => ByGrpcPath[path];
 
-    private static Type? BinderOf(Type type) =>
-        type.BaseType?.GetCustomAttribute<BindServiceMethodAttribute>()?.BindType;
+    private static Type? BinderOf(Type type) => type.GetCustomAttribute<BindServiceMethodAttribute>()?.BindType;
 
     private static IEnumerable<FileDescriptor> WithImports(FileDescriptor file) =>
         file.Dependencies.SelectMany(WithImports).Append(file);

@@ -26,7 +26,13 @@ public static class ApiServer
         builder.Services.AddSingleton<ILoggerFactory>(new WithoutGrpc(options.Logging));
         builder.Services.AddSingleton(new ApiCalls(options, recorder));
         builder
-            .Services.AddGrpc(grpc => grpc.MaxReceiveMessageSize = LongestRequest)
+            .Services.AddGrpc(grpc =>
+            {
+                grpc.MaxReceiveMessageSize = LongestRequest;
+
+                // Reflection has only streams in both directions, which it leaves alone.
+                grpc.Interceptors.Add<ApiCalls>();
+            })
             .AddJsonTranscoding(json => json.TypeRegistry = ApiErrors.Details);
         builder.Services.AddGrpcReflection();
 
