@@ -13,16 +13,7 @@ namespace Storage.Cli.Admin;
 internal static class ConfigCommands
 {
     public static Command Build() =>
-        StorageCommand.Group(
-            "config",
-            "Settings kept in the cluster map.",
-            Get(),
-            Set(),
-            Remove("reset"),
-            Remove("rm"),
-            List(),
-            Explain()
-        );
+        StorageCommand.Group("config", "Settings kept in the cluster map.", Get(), Set(), Reset(), List(), Explain());
 
     private static Argument<string> Section() => new("WHO") { Description = "global, mon, osd, or one OSD as osd.3." };
 
@@ -91,14 +82,14 @@ internal static class ConfigCommands
         );
     }
 
-    private static Verb Remove(string name)
+    private static Verb Reset()
     {
         Argument<string> section = Section();
         Argument<string> key = Key();
         return new Verb(
-            name,
+            "reset",
             "Goes back to a setting's default.",
-            $"storage config {name} global mon_osd_down_out_interval"
+            "storage config reset global mon_osd_down_out_interval"
         )
         {
             section,
@@ -201,7 +192,6 @@ internal static class ConfigCommands
                 return Task.CompletedTask;
             }
         );
-        verb.Aliases.Add("help");
         return verb;
     }
 }

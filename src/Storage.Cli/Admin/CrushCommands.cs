@@ -9,13 +9,22 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
 
-/// <summary><c>crush</c>: the cluster's CRUSH map, and offline work on maps in files.</summary>
+/// <summary><c>crush</c>: the cluster's CRUSH map with its hierarchy and rules, and offline work on maps in files.</summary>
 internal static class CrushCommands
 {
     public static Command Build() =>
         StorageCommand.Group(
             "crush",
-            "CRUSH maps: the cluster's own (export, import) and files (compile, decompile, test).",
+            "Where copies go: the hierarchy of hosts and racks, device classes and rules. 'osd tree' shows it.",
+            [
+                OsdCommands.Reweight("Sets an OSD's weight in the CRUSH map, by custom its size in TiB.", crush: true),
+                .. OsdMaintenance.CrushEdits(),
+                .. NativeCommand.IsRunning ? [] : OfWholeMaps(),
+            ]
+        );
+
+    private static Command[] OfWholeMaps() =>
+        [
             Export(),
             Import(),
             CrushOffline.Described(
@@ -33,8 +42,8 @@ internal static class CrushCommands
                 "Tries a map's rules; takes the options of crushtool --test and prints the same lines.",
                 "storage crush test map.txt --rule 0 --num-rep 3 --min-x 0 --max-x 9 --show-mappings",
                 "storage crush test -i map.bin --rule 0 --num-rep 3 --weight 2 0 --show-utilization"
-            )
-        );
+            ),
+        ];
 
     /// <summary>Reads a map in its text or compiled form, and gives its text.</summary>
     public static string ReadText(string path)

@@ -6,7 +6,7 @@ using Storage.Nodes.Results;
 
 namespace Storage.Cli.Admin;
 
-/// <summary><c>health help</c>: explains health codes from their declarations, so it needs no cluster.</summary>
+/// <summary><c>health explain</c>: explains health codes from their declarations, so it needs no cluster.</summary>
 internal static class HealthHelpCommand
 {
     public static Verb Build()
@@ -17,10 +17,10 @@ internal static class HealthHelpCommand
             DefaultValueFactory = _ => "",
         };
         Verb verb = new Verb(
-            "help",
+            "explain",
             "What health codes mean, and what to do about one.",
-            "storage health help",
-            "storage health help OSD_DOWN"
+            "storage health explain",
+            "storage health explain OSD_DOWN"
         )
         {
             code,
@@ -32,7 +32,6 @@ internal static class HealthHelpCommand
                 return Task.CompletedTask;
             }
         );
-        verb.Aliases.Add("explain"); // as for settings
         return verb;
     }
 

@@ -61,7 +61,7 @@ internal static class OsdCommands
             ScrubCommands.OfOsd(ScrubKind.Deep),
             ScrubCommands.OfOsd(ScrubKind.Repair),
             ScrubCommands.ClearErrors(),
-            Reweight("reweight", "Sets how far an OSD is in, 0 to 1.", crush: false),
+            Reweight("Sets how far an OSD is in, 0 to 1.", crush: false),
             Flag(
                 "set",
                 "Sets a flag of the cluster: noout, nodown, noup, noin, norecover, nobackfill, norebalance, noscrub, "
@@ -72,29 +72,14 @@ internal static class OsdCommands
                 admin.OsdUnsetFlagAsync(request, cancellationToken: cancellation)
             ),
             BlocklistCommands.Build(),
-            StorageCommand.Group(
-                "crush",
-                "The CRUSH hierarchy and its rules.",
-                [
-                    Reweight(
-                        "reweight",
-                        "Sets an OSD's weight in the CRUSH map, by custom its size in TiB.",
-                        crush: true
-                    ),
-                    TreeNamed("tree"),
-                    .. OsdMaintenance.CrushEdits(),
-                ]
-            ),
             NativeCommand.IsRunning ? null : OsdMkfs.Build(),
             NativeCommand.IsRunning ? null : OsdRunVerb.Run()
         );
 
     private static Argument<string> OsdArgument() => new("OSD") { Description = "An OSD, as 3 or osd.3." };
 
-    private static Verb Tree() => TreeNamed("tree");
-
-    private static Verb TreeNamed(string name) =>
-        new Verb(name, "The CRUSH hierarchy with each OSD's state.", "storage osd tree").Does(
+    private static Verb Tree() =>
+        new Verb("tree", "The CRUSH hierarchy with each OSD's state.", "storage osd tree").Does(
             async (run, cancellation) =>
             {
                 OsdTreeReply reply = await run
@@ -296,15 +281,15 @@ internal static class OsdCommands
         );
     }
 
-    private static Verb Reweight(string name, string description, bool crush)
+    public static Verb Reweight(string description, bool crush)
     {
         Argument<string> osd = OsdArgument();
         var weight = new Argument<string>("WEIGHT")
         {
             Description = crush ? "The weight, 0 or more." : "The share, 0 to 1.",
         };
-        string prefix = crush ? "storage osd crush" : "storage osd";
-        return new Verb(name, description, $"{prefix} {name} 3 {(crush ? "1.819" : "0.8")}")
+        string words = crush ? "crush reweight" : "osd reweight";
+        return new Verb("reweight", description, $"storage {words} 3 {(crush ? "1.819" : "0.8")}")
         {
             osd,
             weight,
@@ -312,7 +297,7 @@ internal static class OsdCommands
         }.Does(
             async (run, cancellation) =>
             {
-                string change = $"osd {(crush ? "crush " : "")}reweight {run.Get(osd)} {run.Get(weight)}";
+                string change = $"{words} {run.Get(osd)} {run.Get(weight)}";
                 await MovePreview.ShowAsync(run, change, cancellation);
                 ChangeReply reply = await run
                     .Admin.OsdReweightAsync(

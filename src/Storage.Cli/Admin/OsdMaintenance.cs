@@ -79,7 +79,7 @@ internal static class OsdMaintenance
         );
     }
 
-    /// <summary>The verbs of <c>osd crush</c> besides reweight and tree.</summary>
+    /// <summary>The verbs of <c>crush</c> that edit the hierarchy and the rules.</summary>
     public static IEnumerable<Command> CrushEdits() =>
         [AddBucket(), Move(), Remove(), SetClass(), RemoveClass(), Rename(), Rules()];
 
@@ -143,7 +143,7 @@ internal static class OsdMaintenance
         return new Verb(
             "add-bucket",
             "Adds a bucket to the CRUSH hierarchy.",
-            "storage osd crush add-bucket rack1 rack root=default"
+            "storage crush add-bucket rack1 rack root=default"
         )
         {
             name,
@@ -166,8 +166,8 @@ internal static class OsdMaintenance
         return new Verb(
             "move",
             "Moves a bucket or OSD to another place; data moves accordingly.",
-            "storage osd crush move node1 root=default rack=rack1",
-            "storage osd crush move osd.3 root=default host=node2"
+            "storage crush move node1 root=default rack=rack1",
+            "storage crush move osd.3 root=default host=node2"
         )
         {
             name,
@@ -189,7 +189,7 @@ internal static class OsdMaintenance
         {
             Description = "An empty bucket, or an OSD as osd.3 (its data moves elsewhere).",
         };
-        return new Verb("remove", "Removes an item from the CRUSH hierarchy.", "storage osd crush remove rack1")
+        return new Verb("rm", "Removes an item from the CRUSH hierarchy.", "storage crush rm rack1")
         {
             name,
             Changes.Sure,
@@ -209,7 +209,7 @@ internal static class OsdMaintenance
         return new Verb(
             "set-device-class",
             "Gives OSDs a device class, for rules that take only some kind of device.",
-            "storage osd crush set-device-class ssd 1 2 3"
+            "storage crush set-device-class ssd 1 2 3"
         )
         {
             name,
@@ -221,7 +221,7 @@ internal static class OsdMaintenance
                 if (run.Get(name).Length == 0)
                 {
                     throw new OperatorException(
-                        "a device class has a name, as ssd; osd crush rm-device-class takes it away."
+                        "a device class has a name, as ssd; crush rm-device-class takes it away."
                     );
                 }
 
@@ -239,7 +239,7 @@ internal static class OsdMaintenance
             Description = "OSDs, as 3 or osd.3.",
             Arity = ArgumentArity.OneOrMore,
         };
-        return new Verb("rm-device-class", "Takes OSDs' device class away.", "storage osd crush rm-device-class 1")
+        return new Verb("rm-device-class", "Takes OSDs' device class away.", "storage crush rm-device-class 1")
         {
             osds,
             Changes.Sure,
@@ -257,11 +257,7 @@ internal static class OsdMaintenance
     {
         var name = new Argument<string>("NAME") { Description = "A bucket." };
         var next = new Argument<string>("NEW") { Description = "Its new name." };
-        return new Verb(
-            "rename-bucket",
-            "Renames a bucket; no data moves.",
-            "storage osd crush rename-bucket node1 alpha"
-        )
+        return new Verb("rename-bucket", "Renames a bucket; no data moves.", "storage crush rename-bucket node1 alpha")
         {
             name,
             next,
@@ -280,7 +276,7 @@ internal static class OsdMaintenance
 
     private static Command Rules()
     {
-        var list = new Verb("ls", "The rules, their steps and the pools that use them.", "storage osd crush rule ls");
+        var list = new Verb("ls", "The rules, their steps and the pools that use them.", "storage crush rule ls");
         list.Does(
             async (run, cancellation) =>
             {
@@ -314,7 +310,7 @@ internal static class OsdMaintenance
         Verb create = new Verb(
             "create-replicated",
             "Makes a rule for pools of copies.",
-            "storage osd crush rule create-replicated fast default host ssd"
+            "storage crush rule create-replicated fast default host ssd"
         )
         {
             name,
@@ -339,7 +335,7 @@ internal static class OsdMaintenance
                 )
         );
         var removed = new Argument<string>("NAME") { Description = "A rule that no pool uses." };
-        Verb remove = new Verb("rm", "Removes a rule.", "storage osd crush rule rm fast") { removed }.Does(
+        Verb remove = new Verb("rm", "Removes a rule.", "storage crush rule rm fast") { removed }.Does(
             (run, cancellation) => EditAsync(run, new CrushEditRequest { RemoveRule = run.Get(removed) }, cancellation)
         );
         return StorageCommand.Group("rule", "Placement rules.", list, create, remove);
@@ -359,7 +355,7 @@ internal static class OsdMaintenance
         };
         if (edit is not null)
         {
-            await MovePreview.ShowAsync(run, $"osd crush {edit}", cancellation);
+            await MovePreview.ShowAsync(run, $"crush {edit}", cancellation);
         }
 
         ChangeReply reply = await run

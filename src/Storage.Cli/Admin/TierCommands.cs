@@ -176,7 +176,6 @@ internal static class TierCommands
             wait,
             sure,
         };
-        verb.Aliases.Add("rm");
         return verb.Does(
             async (run, cancellation) =>
             {

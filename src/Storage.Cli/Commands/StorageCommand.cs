@@ -17,7 +17,7 @@ namespace Storage.Cli.Commands;
 /// <summary>The whole command line.</summary>
 internal static class StorageCommand
 {
-    // In the order of the help.
+    // CommandHelp says under which heading each one stands.
     private static readonly (string Name, Func<Command>? Build)[] s_commands =
     [
         ("status", StatusCommands.Status),
@@ -45,7 +45,7 @@ internal static class StorageCommand
         ("gateway", GatewayCommands.Build),
         ("pool", PoolCommands.Build),
         ("pg", PgCommands.Build),
-        ("crush", NativeCommand.IsRunning ? null : CrushCommands.Build),
+        ("crush", CrushCommands.Build),
         ("balancer", BalancerCommands.Build),
         ("config", ConfigCommands.Build),
         ("object", ObjectCommands.Build),
@@ -59,8 +59,7 @@ internal static class StorageCommand
         ("simulate", NativeCommand.IsRunning ? null : SimulateCommand.Build),
         ("store", NativeCommand.IsRunning ? null : StoreCommands.Build),
         ("endpoints", LocalCommands.Endpoints),
-        ("daemons", LocalCommands.Daemons),
-        ("daemon", NativeCommand.IsRunning ? null : LocalCommands.Daemon),
+        ("daemon", LocalCommands.Daemon),
         ("cluster", NativeCommand.IsRunning ? null : LocalCommands.Cluster),
         ("join", NativeCommand.IsRunning ? null : NodeCommands.Join),
         ("node", NativeCommand.IsRunning ? null : NodeCommands.Node),
@@ -80,7 +79,7 @@ internal static class StorageCommand
     {
         if (NativeCommand.IsRunning)
         {
-            string[] words = RbdWords.Translate(arguments);
+            IReadOnlyList<string> words = FormerNames.Translate(RbdWords.Translate(arguments));
             ParseResult parsed = Build(words.Contains).Parse(words, s_parsing);
             return NativeCommand.CanRun(parsed)
                 ? InvokeAsync(parsed, profile)
@@ -133,8 +132,9 @@ internal static class StorageCommand
     /// long as the runtime's start. The list of commands and advice about mistakes need them all.</summary>
     public static ParseResult Parse(IReadOnlyList<string> words)
     {
+        words = FormerNames.Translate(words);
         ParseResult parsed = Build(words.Contains).Parse(words, s_parsing);
-        return parsed.CommandResult.Command is Verb && (parsed.Errors.Count == 0 || parsed.Action is HelpWithExamples)
+        return parsed.CommandResult.Command is Verb && (parsed.Errors.Count == 0 || parsed.Action is CommandHelp)
             ? parsed
             : Build().Parse(words, s_parsing);
     }
@@ -162,6 +162,7 @@ internal static class StorageCommand
         {
             CommonOptions.Data,
             CommonOptions.Json,
+            CommandHelp.NewFullList(),
         };
         foreach ((string name, Func<Command>? build) in s_commands)
         {
@@ -175,31 +176,10 @@ internal static class StorageCommand
         {
             if (option is HelpOption { Action: HelpAction help })
             {
-                option.Action = new HelpWithExamples(help);
+                option.Action = new CommandHelp(help);
             }
         }
 
         return root;
-    }
-
-    private sealed class HelpWithExamples(HelpAction help) : SynchronousCommandLineAction
-    {
-        public override int Invoke(ParseResult parseResult)
-        {
-            int result = help.Invoke(parseResult);
-            if (parseResult.CommandResult.Command is Verb { Examples.Count: > 0 } verb)
-            {
-                TextWriter output = parseResult.InvocationConfiguration.Output;
-                output.WriteLine(verb.Examples.Count == 1 ? "Example:" : "Examples:");
-                foreach (string example in verb.Examples)
-                {
-                    output.WriteLine($"  {example}");
-                }
-
-                output.WriteLine();
-            }
-
-            return result;
-        }
     }
 }

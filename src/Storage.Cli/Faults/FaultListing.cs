@@ -6,15 +6,15 @@ using Storage.Faults.Scenarios;
 
 namespace Storage.Cli.Faults;
 
-/// <summary><c>fault list</c> and <c>fault status</c>: what there is, and what is in force.</summary>
+/// <summary><c>fault ls</c> and <c>fault status</c>: what there is, and what is in force.</summary>
 internal static class FaultListing
 {
     public static Verb List() =>
         new Verb(
-            "list",
+            "ls",
             "The scenarios that 'fault run' knows.",
-            "storage fault list",
-            "storage fault list --json | jq -r .[].name"
+            "storage fault ls",
+            "storage fault ls --json | jq -r .[].name"
         ).Does(
             (run, _) =>
             {

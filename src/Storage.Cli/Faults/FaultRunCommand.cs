@@ -17,7 +17,7 @@ internal static class FaultRunCommand
 {
     public static Verb Run()
     {
-        var name = new Argument<string>("SCENARIO") { Description = "A name from 'fault list', or a scenario file." };
+        var name = new Argument<string>("SCENARIO") { Description = "A name from 'fault ls', or a scenario file." };
         var seed = new Option<int?>("--seed")
         {
             Description = "Repeats the random choices of a run; default from the clock.",

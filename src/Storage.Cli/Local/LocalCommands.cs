@@ -14,7 +14,7 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Local;
 
-/// <summary>The local cluster's verbs: <c>cluster up|down</c>, <c>daemon start|stop|kill</c>, <c>daemons</c>,
+/// <summary>The local cluster's verbs: <c>cluster up|down</c>, <c>daemon ls|start|stop|kill</c>,
 /// <c>endpoints</c>.</summary>
 internal static class LocalCommands
 {
@@ -34,8 +34,7 @@ internal static class LocalCommands
             RecoveryCommands.Import(),
             Up(),
             Down(),
-            ClusterRunVerb.Build(),
-            UpgradeCommands.Finish("cluster", "finish-upgrade")
+            ClusterRunVerb.Build()
         );
 
     public static Verb Endpoints() =>
@@ -57,12 +56,12 @@ internal static class LocalCommands
             }
         );
 
-    public static Verb Daemons() =>
+    private static Verb Daemons() =>
         new Verb(
-            "daemons",
-            "The daemons of a local cluster, with process ids.",
-            "storage daemons",
-            "storage daemons --json"
+            "ls",
+            "The daemons of this node or of a local cluster, with process ids.",
+            "storage daemon ls",
+            "storage daemon ls --json"
         ).Does(
             (run, _) =>
             {
@@ -88,7 +87,12 @@ internal static class LocalCommands
     public static Command Daemon() =>
         StorageCommand.Group(
             "daemon",
-            "Starts and stops single daemons of a node or a local cluster.",
+            "Lists, starts and stops single daemons of a node or a local cluster.",
+            [Daemons(), .. NativeCommand.IsRunning ? [] : Controls()]
+        );
+
+    private static Verb[] Controls() =>
+        [
             Control(
                 "start",
                 "Starts daemons that do not run, and waits until they are ready.",
@@ -102,8 +106,8 @@ internal static class LocalCommands
             ),
             Control("kill", "Ends daemons as a crash would (SIGKILL).", (control, names, cancellation) =>
                 control.KillAsync(names, cancellation)
-            )
-        );
+            ),
+        ];
 
     private static Verb Control(
         string name,

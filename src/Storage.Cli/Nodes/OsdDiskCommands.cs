@@ -209,9 +209,9 @@ internal static class OsdDiskCommands
 
     public static Verb Remove() =>
         new Verb(
-            "remove",
+            "rm",
             "Moves an OSD's data to the others, then purges it and frees its disk. May be interrupted and repeated.",
-            "storage osd remove 7"
+            "storage osd rm 7"
         )
         {
             s_osd,
@@ -219,7 +219,7 @@ internal static class OsdDiskCommands
             async (run, node) =>
             {
                 int osd = OsdName.Parse(run.Get(s_osd));
-                await Admin.MovePreview.ShowAsync(run, $"osd remove {osd}", node.Cancellation);
+                await Admin.MovePreview.ShowAsync(run, $"osd rm {osd}", node.Cancellation);
                 await new OsdRemoval(node).RemoveAsync(osd);
                 run.Print(new RemovedOsd { Osd = osd }, $"osd.{osd} is removed");
             }

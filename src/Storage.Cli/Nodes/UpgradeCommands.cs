@@ -20,14 +20,14 @@ internal static class UpgradeCommands
                 PrintStatusAsync
             ),
             Next(),
-            Finish("upgrade", "finish")
+            Finish()
         );
 
-    public static Verb Finish(string group, string name) =>
+    private static Verb Finish() =>
         new Verb(
-            name,
+            "finish",
             "Lets daemons write the formats of the new release, once all run it. Older ones cannot come back then.",
-            $"storage {group} {name}"
+            "storage upgrade finish"
         ).Does(
             async (run, cancellation) =>
             {

@@ -89,12 +89,12 @@ internal static class StoreCommands
             DefaultValueFactory = _ => null,
         };
         return new Verb(
-            "list",
+            "ls",
             "Lists placement groups with their objects' number, or the objects of one with the sizes that they have "
                 + "here. A third column tells shards of erasure-coded pools from whole copies, and a last one marks "
                 + "the stubs of objects that lie in another tier.",
-            "storage store list --data osd.3",
-            "storage store list 2.1f --data osd.3"
+            "storage store ls --data osd.3",
+            "storage store ls 2.1f --data osd.3"
         )
         {
             group,

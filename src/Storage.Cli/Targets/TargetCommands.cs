@@ -60,10 +60,10 @@ internal static class TargetCommands
         Argument<string> volume = Volume();
         var secrets = new Option<bool>("--secrets") { Description = "Show the hosts' secrets too." };
         return new Verb(
-            "show",
+            "info",
             "Shows a target's paths and hosts, and the commands that connect each host.",
-            "storage target show vm1",
-            "storage target show vm1 --secrets"
+            "storage target info vm1",
+            "storage target info vm1 --secrets"
         )
         {
             volume,

@@ -18,7 +18,7 @@ internal static class VolumeLockCommands
     private static Verb Show()
     {
         Argument<string> name = VolumeOutput.Name();
-        return new Verb("show", "Who holds the lock.", "storage volume lock show vm1") { name }.Does(
+        return new Verb("info", "Who holds the lock.", "storage volume lock info vm1") { name }.Does(
             async (run, cancellation) =>
             {
                 var request = new GetVolumeLockRequest { Volume = run.Get(name) };

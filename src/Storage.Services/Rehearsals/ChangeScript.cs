@@ -14,8 +14,8 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
     private const int MostSteps = 16;
 
     private const string Forms =
-        "lose|stop|drain osd|host|rack|site NAME, osd out|in|remove|reweight OSD, osd add host=NAME count=N size=SIZE, "
-        + "osd crush move|reweight|remove|set-device-class, crush import FILE, pool set POOL KEY VALUE, "
+        "lose|stop|drain osd|host|rack|site NAME, osd out|in|rm|reweight OSD, osd add host=NAME count=N size=SIZE, "
+        + "crush move|reweight|rm|set-device-class, crush import FILE, pool set POOL KEY VALUE, "
         + "pool tier add|drain POOL TIER, pool rm POOL [--now], daemon stop NAME, balancer run, upgrade";
 
     private ClusterMap Map => change.Trial.Map;
@@ -83,6 +83,9 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
             case ["crush", "import"] or ["crush", "import", _]:
                 change.Ask("CrushSet", sure => new CrushSetRequest { Text = RequireCrushMap(), Confirmed = sure });
                 break;
+            case ["crush", .. var edit]:
+                EditCrush(edit);
+                break;
             case ["pool", .. var rest]:
                 ChangePool(rest);
                 break;
@@ -125,7 +128,7 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
             case ("reweight", [var osd, var weight]):
                 Reweight(osd, Amount.ParseNumber(weight), inCrush: false);
                 break;
-            case ("remove", [var osd]):
+            case ("rm" or "remove", [var osd]):
                 Reweight(osd, 0, inCrush: true); // this is the step of the removal that moves data
                 break;
             case ("purge", [var name]):
@@ -174,7 +177,7 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
                 }
 
                 break;
-            case ["remove", var name]:
+            case ["rm" or "remove", var name]:
                 request.RemoveItem = name;
                 break;
             case ["set-device-class", var name, _, ..]:
@@ -184,7 +187,7 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
                 request.SetClass = new CrushSetClass { Osds = { NumbersOf(words[1..]) } };
                 break;
             default:
-                throw Unknown(["osd", "crush", .. words]);
+                throw Unknown(["crush", .. words]);
         }
 
         change.Ask("CrushEdit", sure => new CrushEditRequest(request) { Confirmed = sure });

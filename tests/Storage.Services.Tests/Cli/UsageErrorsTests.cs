@@ -10,9 +10,9 @@ public sealed class UsageErrorsTests
     [Theory]
     [InlineData("volume creat x", "storage volume has no command 'creat'; did you mean 'create'?")]
     [InlineData("stauts", "storage has no command 'stauts'; did you mean 'status'?")]
-    [InlineData("osd crsh tree", "storage osd has no command 'crsh'; did you mean 'crush'?")] // there is 'osd tree' too
+    [InlineData("crush rul ls", "storage crush has no command 'rul'; did you mean 'rule'?")] // there is 'osd tree' too
     [InlineData("--data here vlume create x", "storage has no command 'vlume'; did you mean 'volume'?")]
-    [InlineData("osd crush rul ls", "storage osd crush has no command 'rul'; did you mean 'rule'?")]
+    [InlineData("volume backup targt ls", "storage volume backup has no command 'targt'; did you mean 'target'?")]
     [InlineData(
         "balancer frobnicate now",
         "storage balancer has no command 'frobnicate'; there are status, plan, run, on, off"
