@@ -9,7 +9,7 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
 
-/// <summary><c>crush</c>: the cluster's CRUSH map with its hierarchy and rules, and offline work on maps in files.</summary>
+/// <summary><c>crush</c>: the cluster's hierarchy and rules, and offline work on maps in files.</summary>
 internal static class CrushCommands
 {
     public static Command Build() =>

@@ -172,7 +172,7 @@ public static partial class HealthCodes
         s_disks.Warning(
             "OSD_NOT_CONVERTED",
             "An OSD of an old release has its database on the node's system disk, and would be lost with that disk.",
-            "[Convert it](../operate/upgrading.md#convert-old-disks), or mute the code to accept the risk."
+            "[Convert it](../operate/upgrading-from-1.3.md#convert-old-disks), or mute the code to accept the risk."
         );
 
     public static HealthCode OsdMemoryLow { get; } =

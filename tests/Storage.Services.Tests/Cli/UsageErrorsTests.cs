@@ -10,8 +10,9 @@ public sealed class UsageErrorsTests
     [Theory]
     [InlineData("volume creat x", "storage volume has no command 'creat'; did you mean 'create'?")]
     [InlineData("stauts", "storage has no command 'stauts'; did you mean 'status'?")]
-    [InlineData("crush rul ls", "storage crush has no command 'rul'; did you mean 'rule'?")] // there is 'osd tree' too
+    [InlineData("crush rul ls", "storage crush has no command 'rul'; did you mean 'rule'?")]
     [InlineData("--data here vlume create x", "storage has no command 'vlume'; did you mean 'volume'?")]
+    [InlineData("volume snapsht ls", "storage volume has no command 'snapsht'; did you mean 'snapshot'?")]
     [InlineData("volume backup targt ls", "storage volume backup has no command 'targt'; did you mean 'target'?")]
     [InlineData(
         "balancer frobnicate now",
