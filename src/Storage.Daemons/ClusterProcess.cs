@@ -65,6 +65,11 @@ public sealed class ClusterProcess(
         };
         own.Recorder.Start(folder, own.Warn);
         _recorders.Add(own.Recorder);
+        if (entry.Role == "mon")
+        {
+            context.Map = () => own.Map();
+        }
+
         switch (entry.Role)
         {
             case "mon":

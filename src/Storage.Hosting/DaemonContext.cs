@@ -51,6 +51,15 @@ public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHo
     /// <summary>Its last life did not end in order.</summary>
     public bool HasCrashed { get; init; }
 
+    /// <summary>Its name in health and in the map, where a gateway's has its place too.</summary>
+    public string NameInCluster { get; set; } = Name;
+
+    /// <summary>Tells its newest map; null while it has none. <see cref="NewKeeper"/> sets it.</summary>
+    public Func<ClusterMap?> Map { get; set; } = static () => null;
+
+    /// <summary>Null until it has started, and if it has no folder.</summary>
+    internal CrashNotes? Crashes { get; set; }
+
     /// <summary>Keeps its newest events.</summary>
     public FlightRecorder Recorder { get; } = new();
 
@@ -100,8 +109,11 @@ public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHo
     }
 
     /// <summary>Makes what keeps its identity valid, to be started and disposed of.</summary>
-    public IdentityKeeper NewKeeper(Func<ClusterMap?> map) =>
-        new(Home.Identity, () => Home.Monitors.Select(monitor => monitor.AdminAddress), Warn) { Map = map };
+    public IdentityKeeper NewKeeper(Func<ClusterMap?> map)
+    {
+        Map = map;
+        return new(Home.Identity, () => Home.Monitors.Select(monitor => monitor.AdminAddress), Warn) { Map = map };
+    }
 
     /// <summary>Logs what is worth a warning.</summary>
     public void Warn(string text) => Log.LogWarning("{Warning}", text);
@@ -124,6 +136,7 @@ public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHo
 
         Log.LogError(failure, "Details");
         Log.LogCritical("{Daemon} cannot go on and ends: {Reason}", Name, failure.Message);
+        Crashes?.NoteFailure(failure.Message);
         Recorder.Close(failure);
         Logging.Dispose(); // writes out what is queued
         Environment.Exit(DaemonHost.ExitFailed);

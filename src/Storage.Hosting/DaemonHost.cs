@@ -41,6 +41,7 @@ public static class DaemonHost
         AppDomain.CurrentDomain.UnhandledException += (_, e) =>
         {
             context.Log.LogCritical(e.ExceptionObject as Exception, "{Daemon}: an exception nobody caught", name);
+            context.Crashes?.NoteFailure((e.ExceptionObject as Exception)?.Message ?? "");
             context.Recorder.Close(e.ExceptionObject as Exception);
         };
         using var signals = new StopSignals(settings.StopLimit, reason =>
@@ -83,6 +84,12 @@ public static class DaemonHost
 
         context.Log.LogInformation("{Daemon} started, process {Process}", name, Environment.ProcessId);
         NoteBuild(context, ProgramBuild.Note);
+        if ((role == Rpc.Admin.Crash.WholeCluster ? context.Home.Folder : context.Home.Own) is { } folder)
+        {
+            context.Crashes = new CrashNotes(folder, context.Label.Host, TimeProvider.System, context.Warn);
+            CrashReporter.RunAsync(context, context.Crashes, signals.Stopping).Watch();
+        }
+
         Notify(systemd, ServiceState.Ready);
         if (role != "mon")
         {
@@ -99,6 +106,7 @@ public static class DaemonHost
         }
 
         context.Log.LogInformation("{Daemon} stops", name);
+        context.Crashes?.NotePlannedEnd();
         Notify(systemd, ServiceState.Stopping);
         await daemon.DisposeAsync().ConfigureAwait(false);
         traces?.Dispose();
@@ -132,6 +140,7 @@ public static class DaemonHost
 
             context.Log.LogInformation("{Daemon} hands its clients over to the new program", context.Name);
             byte[] message = await daemon.HandOverAsync().ConfigureAwait(false);
+            context.Crashes?.NotePlannedEnd();
             NoteBuild(context, ProgramBuild.Forget);
             context.Recorder.Close();
             logging.Dispose(); // writes out what is queued

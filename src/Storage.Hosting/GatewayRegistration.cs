@@ -45,6 +45,7 @@ public sealed class GatewayRegistration : IAsyncDisposable
             session,
             new GatewayReport(GatewayRecord.NameOf(kind, place), label.Host, listen.ToString(), label.Build)
         );
+        context.NameInCluster = registration._name;
         await session
             .Thread.InvokeAsync(() =>
             {

@@ -78,6 +78,7 @@ internal sealed class CoreHarness
         new AuthorityVerbs(Leader, () => Mirrors).AddTo(_verbs);
         new DaemonVerbs(Leader).AddTo(_verbs);
         new JoinVerbs(Leader).AddTo(_verbs);
+        new CrashVerbs(Leader, State, () => Unix).AddTo(_verbs);
         new Gateways.GatewayAdminVerbs(Leader).AddTo(_verbs);
         new Disks.DiskVerbs(Leader).AddTo(_verbs);
         new Disks.DiskKeyVerbs(Leader, State).AddTo(_verbs);

@@ -10,7 +10,7 @@ using MonitorInfo = Storage.Cluster.MonitorInfo;
 namespace Storage.Monitor.Tests;
 
 /// <summary>The first line of health: which cause it names, and who suffers. Host N has the OSDs N and N + 4.</summary>
-public sealed class DiagnosisTests
+public sealed partial class DiagnosisTests
 {
     private readonly CoreHarness _core = new(osds: 8, hosts: 4);
     private readonly HashSet<int> _full = [];

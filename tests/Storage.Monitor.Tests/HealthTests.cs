@@ -26,6 +26,7 @@ public sealed class HealthTests
         {
             { "AUTHORITY_REPLACING", "x does not trust the new authority yet" },
             { "AUTHORITY_STILL_TRUSTED", "x may still trust an authority that was dropped" },
+            { "DAEMON_CRASHING", "osd.1: 3 crashes within a day" },
             { "DAEMON_NODE_RIGHTS", "osd.1 on b has no identity of its own" },
             { "OSD_NOT_CONVERTED", "osd.1 on osd1 has its database on the system disk" },
             { "BUCKET_INDEX_LOST", "the index of bucket photos: all keys, in pg 2.3" },
@@ -378,6 +379,11 @@ public sealed class HealthTests
     {
         switch (code)
         {
+            case "DAEMON_CRASHING":
+                Crash[] crashes = [new() { Life = 1 }, new() { Life = 2 }, new() { Life = 3 }];
+                _core.Admin("CrashReport", new CrashReportRequest { Daemon = "osd.1", Crashes = { crashes } });
+                _quorum = _quorum with { UnixMilliseconds = _core.Unix };
+                break;
             case "HOST_MAINTENANCE":
                 _core.Admin("MaintenanceEnter", new MaintenanceEnterRequest { Name = "host1", LetClientsWait = true });
                 break;

@@ -13,7 +13,7 @@ public sealed partial class MonitorClusterTests
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
         + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat AuthorityStatus ClusterFigures "
-        + "PoolTrashList NotifyList LoginList";
+        + "PoolTrashList CrashList NotifyList LoginList";
     private const string Volumes =
         "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
     private const string Data = $"{Volumes} VolumeRelease NamespaceRetire";
@@ -22,10 +22,11 @@ public sealed partial class MonitorClusterTests
     private const string Changes =
         "OsdDown OsdTrust OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
         + "CrushSet ConfigSet BlocklistRemove OsdClearErrors CrushEdit HealthMute HealthUnmute Balance "
+        + "CrashAcknowledge "
         + "FinishUpgrade OsdIdentify StretchEnable StretchDisable GatewayRemove PoolTierAdd PoolTierDrain "
         + "PoolTierPause PoolTrashRestore PoolTrashPurge MaintenanceEnter MaintenanceExit ShutdownBegin";
     private const string Trusts =
-        "MonAdd MonRemove MonConfirmTime "
+        "MonAdd MonRemove MonConfirmTime CrashReport "
         + "AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
         + "TokenCreate TokenRemove AuthPassword LogNote AuthorityBegin AuthoritySwitch AuthorityFinish "
         + "AuthorityCancel AuditList NotifyAdd NotifyRemove NotifyTest DiskKeyCreate DiskKeyGet DiskKeyConfirm "

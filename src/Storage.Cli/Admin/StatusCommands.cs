@@ -88,8 +88,9 @@ internal static class StatusCommands
         )
         {
             detail,
-            Mute(),
-            Unmute(),
+            CrashCommand.Build(),
+            MuteCommands.Mute(),
+            MuteCommands.Unmute(),
             HealthHelpCommand.Build(),
         };
         return verb.Does(
@@ -105,9 +106,9 @@ internal static class StatusCommands
 
                 run.Print(reply, console =>
                 {
-                    console.Write(HealthText(reply.Status));
+                    console.Write(HealthText(reply.Status, reply.Causes));
                     console.WriteLine(HealthLines.First(reply));
-                    foreach (string line in HealthLines.Rest(reply, LinesOf, reply.Headline))
+                    foreach (string line in HealthLines.Rest(reply, LinesOf, reply.Headline, run.Get(detail)))
                     {
                         console.WriteLine(line);
                     }
@@ -146,63 +147,6 @@ internal static class StatusCommands
                 check.Detail[^1],
             ]
             : check.Detail;
-    }
-
-    private static Verb Mute()
-    {
-        var code = new Argument<string>("CODE") { Description = "The check's code, as OSD_DOWN." };
-        var duration = new Option<string?>("--for")
-        {
-            Description = "Ends by itself after this time, as 30m, 4h or 2d.",
-        };
-        var sticky = new Option<bool>("--sticky")
-        {
-            Description = "Keep the mute when the check clears or gets worse, so that it hides later problems too.",
-        };
-        return new Verb(
-            "mute",
-            "Takes a check out of the cluster's status until it clears or gets worse; it is still shown.",
-            "storage health mute OSD_DOWN --for 4h"
-        )
-        {
-            code,
-            duration,
-            sticky,
-        }.Does(
-            async (run, cancellation) =>
-            {
-                uint seconds = run.Get(duration) is { } text
-                    ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(1), warn: ServiceCalls.Warn).TotalSeconds
-                    : 0;
-                var request = new HealthMuteRequest
-                {
-                    Code = run.Get(code),
-                    DurationSeconds = seconds,
-                    Sticky = run.Get(sticky),
-                };
-                (ChangeReply reply, string line) = await HealthMuting
-                    .MuteAsync(run.Admin, request, cancellation)
-                    .ConfigureAwait(false);
-                run.Print(reply, line);
-            }
-        );
-    }
-
-    private static Verb Unmute()
-    {
-        var code = new Argument<string>("CODE") { Description = "The check's code." };
-        return new Verb("unmute", "Ends a mute.", "storage health unmute OSD_DOWN") { code }.Does(
-            async (run, cancellation) =>
-            {
-                ChangeReply reply = await run
-                    .Admin.HealthUnmuteAsync(
-                        new HealthUnmuteRequest { Code = run.Get(code) },
-                        cancellationToken: cancellation
-                    )
-                    .ConfigureAwait(false);
-                run.Print(reply, ChangeText.Of(reply, $"{run.Get(code)} unmuted"));
-            }
-        );
     }
 
     public static Command Log()
@@ -253,6 +197,12 @@ internal static class StatusCommands
             )
         );
 
+    // Scripts know the first word, and it stays HEALTH_WARN while clients wait.
+    private static Text HealthText(HealthStatus status, IEnumerable<HealthCause> causes) =>
+        HealthNames.IsCriticalWarning(status, causes)
+            ? new Text($"{HealthNames.Of(status)} (CRITICAL)", new Style(Color.Red))
+            : HealthText(status);
+
     private static string CheckLine(HealthCheck check) =>
         $"[{(check.Severity == HealthStatus.Err ? "ERR" : "WRN")}] {check.Code}: "
         + $"{check.Summary}{(check.Muted ? " (muted)" : "")}";
@@ -262,7 +212,7 @@ internal static class StatusCommands
         console.WriteLine("  cluster:");
         console.WriteLine($"    id:     {status.Fsid}");
         console.Write("    health: ");
-        console.Write(HealthText(status.Health));
+        console.Write(HealthText(status.Health, status.Causes));
         console.WriteLine();
         foreach (
             string line in HealthLines.Rest(status.ToHealth(), check =>

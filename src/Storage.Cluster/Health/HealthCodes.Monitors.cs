@@ -71,6 +71,21 @@ public static partial class HealthCodes
             """
         );
 
+    public static HealthCode DaemonCrashing { get; } =
+        s_monitors.Warning(
+            "DAEMON_CRASHING",
+            """
+            An OSD, monitor or gateway has been started again after three or more crashes within a day. Any end that
+            nobody asked for is a crash, also a kill or a power cut, unless the host is in maintenance.
+            """,
+            """
+            `storage health crashes` lists the crashes of the last 30 days, with the reasons that the daemons could
+            tell. Read the daemon's log on its host. If that ends without a reason, look in the kernel's log for a lack
+            of memory or a reboot. The warning ends when fewer than three crashes lie in the last day, or with
+            `storage health crashes --acknowledge`.
+            """
+        );
+
     public static HealthCode DaemonTooOld { get; } =
         s_monitors.Warning(
             "DAEMON_TOO_OLD",

@@ -55,10 +55,15 @@ public sealed class FaultRun(
             );
         }
 
-        // An earlier run that flipped bits leaves these two warnings behind.
+        // An earlier run that flipped bits or kills daemons leaves these warnings behind.
         var watch = new ClusterWatch(
             admin,
-            [.. scenario.AcceptedHealth, HealthCodes.OsdReadErrors.Name, HealthCodes.OsdTooManyRepairs.Name],
+            [
+                .. scenario.AcceptedHealth,
+                HealthCodes.OsdReadErrors.Name,
+                HealthCodes.OsdTooManyRepairs.Name,
+                HealthCodes.DaemonCrashing.Name,
+            ],
             line => progress($"{"", 9}  {line}")
         );
         if (await watch.WaitHealthyAsync(s_answerPatience, cancellation).ConfigureAwait(false) is { } trouble)

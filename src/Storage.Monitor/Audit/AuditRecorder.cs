@@ -24,6 +24,7 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
         "PgListInconsistent",
         "LogNote",
         "AuditReport",
+        "CrashReport",
     ];
 
     private readonly Dictionary<string, Allowance> _allowances = [];

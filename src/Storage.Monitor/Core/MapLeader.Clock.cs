@@ -37,6 +37,7 @@ public sealed partial class MapLeader
             || map.Osds.Any(osd => !osd.IsUp && osd.IsIn)
             || map.TrashedPools.Any()
             || Status.HealthMutes.CodesOf(map).Any()
+            || Mutes.OfCauses.All.Any(mute => mute.End != 0)
         );
 
     private void EndFences(ClusterMap map)

@@ -15,6 +15,7 @@ internal sealed class HealthQueries(MapState state, MapLeader leader, Func<Quoru
     {
         verbs.Query<HealthRequest>("Health", request => Describe(request.Detail));
         verbs.Query<DataHealthRequest>("DataHealth", DescribeData);
+        new CrashVerbs(leader, state, () => quorum().UnixMilliseconds).AddTo(verbs);
     }
 
     /// <summary>Finds out what is wrong now.</summary>
@@ -49,6 +50,8 @@ internal sealed class HealthQueries(MapState state, MapLeader leader, Func<Quoru
             Harm = cause.Harm.Word(),
             Codes = { cause.Checks.Select(check => check.Code).Distinct() },
             Muted = cause.IsMuted,
+            HasMute = cause.HasMute,
+            Critical = cause.IsCritical,
         };
 
     private static HealthCheck ToProto(HealthFinding finding, bool detail) =>

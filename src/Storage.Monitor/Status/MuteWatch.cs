@@ -10,10 +10,6 @@ namespace Storage.Monitor.Status;
 /// <param name="name">This monitor's name in the cluster log.</param>
 internal sealed class MuteWatch(MapLeader leader, MapState state, string name)
 {
-    // A new leader first takes all PGs for unknown, and later still misses problems that it has to poll for.
-    private static readonly TimeSpan s_untilReported = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan s_untilInformed = TimeSpan.FromMinutes(5);
-
     // The daemons of a node stop one after the other, and a mute that was given in advance is meant for all of them.
     private static readonly TimeSpan s_gathering = TimeSpan.FromMinutes(1);
 
@@ -21,8 +17,21 @@ internal sealed class MuteWatch(MapLeader leader, MapState state, string name)
     private readonly Dictionary<string, TimeSpan> _seenAt = [];
     private TimeSpan _due;
 
+    /// <summary>For how long a new leader takes PGs for unknown.</summary>
+    public static TimeSpan UntilReported { get; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>For how long a new leader misses problems that it has to poll for.</summary>
+    public static TimeSpan UntilInformed { get; } = TimeSpan.FromMinutes(5);
+
+    /// <summary>Does the same for the mutes of whole causes.</summary>
+    public CauseMuteWatch OfCauses { get; } = new(leader, state, name);
+
     /// <summary>This monitor has begun to lead.</summary>
-    public void Clear() => _seenAt.Clear();
+    public void Clear()
+    {
+        _seenAt.Clear();
+        OfCauses.Clear();
+    }
 
     /// <summary>What a mute that is given now is meant for.</summary>
     public MuteScope Begin(string code, QuorumView quorum, TimeSpan now)
@@ -45,6 +54,7 @@ internal sealed class MuteWatch(MapLeader leader, MapState state, string name)
             return;
         }
 
+        OfCauses.Tick(quorum, now);
         IReadOnlyList<HealthFinding>? findings = null;
         foreach (string code in HealthMutes.CodesOf(map))
         {
@@ -69,12 +79,12 @@ internal sealed class MuteWatch(MapLeader leader, MapState state, string name)
     private void Judge(ClusterMap map, string code, MuteScope scope, HealthFinding? finding, TimeSpan now)
     {
         TimeSpan led = now - leader.LeadingSince;
-        if (finding is not null && (finding.Count >= scope.Count || !scope.Covers(finding)) && led >= s_untilReported)
+        if (finding is not null && (finding.Count >= scope.Count || !scope.Covers(finding)) && led >= UntilReported)
         {
             _seenAt.TryAdd(code, now);
         }
 
-        if (!_seenAt.TryGetValue(code, out TimeSpan seenAt) && (scope.IsInAdvance || led < s_untilInformed))
+        if (!_seenAt.TryGetValue(code, out TimeSpan seenAt) && (scope.IsInAdvance || led < UntilInformed))
         {
             return;
         }

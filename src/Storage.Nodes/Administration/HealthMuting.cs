@@ -4,9 +4,11 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Nodes.Administration;
 
-/// <summary>Mutes a health check, also while monitors of release 1.4 still run.</summary>
+/// <summary>Mutes a health check or a cause, also while monitors of release 1.4 still run.</summary>
 public static class HealthMuting
 {
+    private const string UnknownField = "does not know field";
+
     /// <summary>Asks the monitors.</summary>
     /// <param name="admin">The monitors.</param>
     /// <param name="request">The mute.</param>
@@ -24,7 +26,15 @@ public static class HealthMuting
             reply = await admin.HealthMuteAsync(request, cancellationToken: cancellation);
         }
         catch (RpcException e)
-            when (request.Sticky && e.Status.Detail.Contains("does not know field", StringComparison.Ordinal))
+            when (request.Cause.Length > 0 && e.Status.Detail.Contains(UnknownField, StringComparison.Ordinal))
+        {
+            throw new OperatorException(
+                "a whole cause can be muted once the upgrade is finished. Until then, mute each of its checks with "
+                    + "'storage health mute CODE'; 'storage health --detail' shows their codes.",
+                e
+            );
+        }
+        catch (RpcException e) when (request.Sticky && e.Status.Detail.Contains(UnknownField, StringComparison.Ordinal))
         {
             // All mutes of such a monitor are sticky. If it passes the request on to a newer leader, the reply tells.
             var plain = new HealthMuteRequest(request) { Sticky = false };
@@ -37,6 +47,6 @@ public static class HealthMuting
                 : "the leading monitor runs an older release, so the mute stays if the check clears or gets worse";
         uint seconds = request.DurationSeconds;
         string time = seconds == 0 ? "" : $" for {Durations.Words(TimeSpan.FromSeconds(seconds))}";
-        return (reply, $"{request.Code} muted{time} (epoch {reply.Epoch}); {terms}");
+        return (reply, $"{request.Code}{request.Cause} muted{time} (epoch {reply.Epoch}); {terms}");
     }
 }

@@ -14,4 +14,8 @@ public static class HealthNames
             HealthStatus.Err => "HEALTH_ERR",
             _ => "HEALTH_UNKNOWN",
         };
+
+    /// <summary>Whether the status is only a warning, although a cause that is not muted harms clients.</summary>
+    public static bool IsCriticalWarning(HealthStatus status, IEnumerable<HealthCause> causes) =>
+        status == HealthStatus.Warn && causes.Any(cause => cause is { Critical: true, Muted: false });
 }

@@ -59,6 +59,12 @@ groups:
         annotations:
           summary: "{{ $labels.daemon }} on {{ $labels.host }} is back after a crash"
           description: Its log tells why it ended; if it does not, the kernel's does.
+      - alert: StorageDaemonKeepsCrashing
+        expr: max by (cluster) (storage_health_check{code="DAEMON_CRASHING"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A daemon has crashed three times or more within a day
+          description: "'storage health crashes' names it, and --acknowledge ends this alert."
       - alert: StorageDataUnavailable
         # A PG that is readonly is peered too; the next rule names it.
         expr: >
@@ -199,7 +205,7 @@ groups:
           max by (cluster, code)
           (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND",
           code!="SCHEDULE_MISSED", code!="PROTECTION_LAPSED", code!="DATA_LOST", code!="BUCKET_INDEX_LOST",
-          code!="SHARE_DAMAGED",
+          code!="SHARE_DAMAGED", code!="DAEMON_CRASHING",
           code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST|OSD_DISK_(FAILING|HUNG|SLOW)|OSD_DATABASE_(LOW|FULL)"}) > 0
         for: 5m
         labels: {severity: warning}

@@ -30,6 +30,8 @@ public static class ClusterMetrics
 
         page.Gauge("storage_volumes_protection_lapsed", "Volumes that have lost a schedule or mirror, unless muted")
             .Add((long)(cluster.Check(HealthCodes.ProtectionLapsed)?.Count ?? 0));
+        page.Gauge("storage_daemons_crashing", "Daemons with three or more crashes within a day, unless muted")
+            .Add((long)(cluster.Check(HealthCodes.DaemonCrashing)?.Count ?? 0));
         foreach (string name in status.Quorum.Monitors)
         {
             page.Gauge("storage_mon_in_quorum", "Whether the leader hears it")

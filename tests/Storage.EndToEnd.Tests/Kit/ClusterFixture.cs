@@ -136,7 +136,7 @@ public sealed class ClusterFixture : IAsyncLifetime
         await WaitAsync("nothing but repairs that were cleared", async () =>
         {
             (await StorageAsync("osd", "clear-errors", "0", "1", "2")).Expect();
-            return (await Admin.StatusAsync(new())).Health == HealthStatus.Ok;
+            return (await StatusAfterKillsAsync()).Health == HealthStatus.Ok;
         });
         await WaitHealthyAsync();
     }
@@ -163,9 +163,21 @@ public sealed class ClusterFixture : IAsyncLifetime
     /// <summary>Waits until all PGs are active+clean and the health is good.</summary>
     public Task WaitHealthyAsync() =>
         WaitAsync("HEALTH_OK", async () =>
-            await Admin.StatusAsync(new()) is { Health: HealthStatus.Ok } status
+            await StatusAfterKillsAsync() is { Health: HealthStatus.Ok } status
             && status.PgStates.Where(pgs => pgs.State == "active+clean").Sum(pgs => (long)pgs.Count) == (long)status.Pgs
         );
+
+    // Tests kill daemons all day. Whoever does that on purpose acknowledges the crashes.
+    private async Task<StatusReply> StatusAfterKillsAsync()
+    {
+        StatusReply status = await Admin.StatusAsync(new());
+        if (status.Checks.Any(check => check.Code == "DAEMON_CRASHING"))
+        {
+            await Admin.CrashAcknowledgeAsync(new());
+        }
+
+        return status;
+    }
 
     /// <summary>Waits until health has a check.</summary>
     public Task WaitForCheckAsync(string code) =>

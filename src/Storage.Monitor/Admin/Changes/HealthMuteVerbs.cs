@@ -5,9 +5,11 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
 
-/// <summary>The admin methods that mute and unmute health checks.</summary>
+/// <summary>The admin methods that mute and unmute health checks and their causes.</summary>
 internal sealed class HealthMuteVerbs(MapLeader leader, Func<QuorumView> quorum, Func<TimeSpan> clock)
 {
+    private readonly CauseMuting _causes = new(leader, quorum, clock);
+
     /// <summary>Adds the methods.</summary>
     public void AddTo(AdminVerbs verbs)
     {
@@ -17,6 +19,12 @@ internal sealed class HealthMuteVerbs(MapLeader leader, Func<QuorumView> quorum,
 
     private void Mute(HealthMuteRequest request, AdminReplyTo reply)
     {
+        if (request.Cause.Length > 0)
+        {
+            _causes.Mute(request, reply);
+            return;
+        }
+
         if (
             request.Code.Length is 0 or > 64
             || request.Code.Any(c => !char.IsAsciiLetterUpper(c) && !char.IsAsciiDigit(c) && c != '_')
@@ -42,7 +50,21 @@ internal sealed class HealthMuteVerbs(MapLeader leader, Func<QuorumView> quorum,
     private void Unmute(HealthUnmuteRequest request, AdminReplyTo reply)
     {
         string code = request.Code;
-        if (leader.Map?.Configuration.ContainsKey(HealthMutes.KeyOf(code)) != true)
+        bool isMuted = leader.Map?.Configuration.ContainsKey(HealthMutes.KeyOf(code)) == true;
+        if (request.Cause.Length > 0)
+        {
+            _causes.Unmute(request, reply);
+            return;
+        }
+
+        // A cause may be named after its check.
+        if (!isMuted && leader.Mutes.OfCauses.All.Any(mute => mute.Id == code))
+        {
+            _causes.Unmute(new HealthUnmuteRequest { Cause = code }, reply);
+            return;
+        }
+
+        if (!isMuted)
         {
             RequireCheck(code);
         }

@@ -41,6 +41,12 @@ internal static class AdminRights
         {
             "MonStatus" or "AuditReport" => true,
             "DataHealth" => rights.Cluster != Access.None || !DataHealthRequest.Parser.ParseFrom(request).NameDamage,
+            "CrashReport" => Status.CrashVerbs.MayReport(
+                who,
+                rights,
+                map,
+                CrashReportRequest.Parser.ParseFrom(request).Daemon
+            ),
             "PgListInconsistent" => rights.Cluster != Access.None, // an order to an OSD, but only to tell
             "AuthRenew" => AuthKeyRequest.Parser.ParseFrom(request) is var own
                 && own.Name == who.Name

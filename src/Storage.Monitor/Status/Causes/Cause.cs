@@ -35,8 +35,19 @@ public sealed class Cause(string id, string what, string nextStep)
     /// <summary>The checks that show the cause itself, and then those that follow from it.</summary>
     public IEnumerable<HealthFinding> Checks => Own.Union(Consequences);
 
-    /// <summary>Whether an operator has muted the checks that show it, and clients do not suffer.</summary>
-    public bool IsMuted => Own.TrueForAll(check => check.IsMuted) && Harm < DataState.Damaged;
+    /// <summary>Whether an operator has muted it as a whole, and it is no worse than it was then.</summary>
+    public bool HasMute { get; internal set; }
+
+    /// <summary>Whether it has a mute; or the checks that show it are muted, and clients do not suffer.</summary>
+    public bool IsMuted => HasMute || (Own.TrueForAll(check => check.IsMuted) && Harm < DataState.Damaged);
+
+    /// <summary>Whether it is an error, or harms clients.</summary>
+    public bool IsCritical => Level == HealthLevel.Error || Harm >= DataState.Damaged;
+
+    /// <summary>Whether it is about a host, whose daemons are missed one after the other.</summary>
+    internal bool IsWholePlace =>
+        Id.StartsWith("host/", StringComparison.Ordinal)
+        || Id.StartsWith(Maintenance.MaintenanceHealth.CausePrefix, StringComparison.Ordinal);
 
     /// <summary>Who suffers; empty if nobody does.</summary>
     public string Effect { get; internal set; } = "";
@@ -52,6 +63,18 @@ public sealed class Cause(string id, string what, string nextStep)
     internal SortedDictionary<long, DataState> Pools { get; } = [];
 
     internal void Harms(long pool, DataState state) => Pools[pool] = state.Or(Pools.GetValueOrDefault(pool));
+
+    /// <summary>Marks its checks as muted, except those of some codes.</summary>
+    internal void MuteChecksExcept(HashSet<string> codes)
+    {
+        foreach (List<HealthFinding> checks in (List<HealthFinding>[])[Own, Consequences])
+        {
+            for (int i = 0; i < checks.Count; i++)
+            {
+                checks[i] = codes.Contains(checks[i].Code) ? checks[i] : checks[i] with { IsMuted = true };
+            }
+        }
+    }
 
     /// <summary>Puts a check below this cause, if it is raised.</summary>
     internal void Explains(HealthFinding? check)

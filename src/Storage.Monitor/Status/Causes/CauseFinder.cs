@@ -48,6 +48,7 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
                 absent.Length > 0 ? absent
                 : view.Is("down") || view.Is("incomplete") ? gone
                 : view.Is("peering") || view.Is("creating") ? []
+                : view.Mapping.Up.Length < map.FindPool(view.Group.Pool)!.Size ? gone // no other place can take over
                 : lately;
             Blame(view, state, blamed);
         }

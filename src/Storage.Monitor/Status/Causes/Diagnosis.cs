@@ -39,6 +39,7 @@ public sealed record Diagnosis(string Headline, IReadOnlyList<Cause> Causes, IRe
         new CauseFinder(map, states, findings, found).Complete(quorum.UnixMilliseconds);
         found.ForEach(cause => cause.Effect = text.Effect(cause.Pools));
         found.FindAll(Stops).ForEach(cause => cause.NextStep += text.WayToWrite(cause.Pools));
+        CauseMute.Apply(state.Records, found);
 
         // Causes of daemons were found first, and stay before others of the same weight.
         Cause[] causes =
@@ -61,7 +62,7 @@ public sealed record Diagnosis(string Headline, IReadOnlyList<Cause> Causes, IRe
 
     private static bool Stops(Cause cause) => cause is { Harm: >= DataState.ReadOnly, Osds.Count: > 0 };
 
-    private static bool Counts(Cause cause) => cause.Checks.Any(check => !check.IsMuted);
+    private static bool Counts(Cause cause) => !cause.HasMute && cause.Checks.Any(check => !check.IsMuted);
 
     // Two failures that stop clients only together are both named. PGs that wait for no known reason, as while they
     // peer, would only lengthen the line.

@@ -41,7 +41,10 @@ internal sealed class Findings(IReadOnlyList<HealthFinding> all, DaemonPlaces pl
             .. SubjectsOf(finding).Where(subject => subject.StartsWith("pool '", StringComparison.Ordinal)),
         ];
         string more = finding.Count > 1 ? $"; and {finding.Count - 1} more" : "";
-        bool isTold = DaemonsOf(finding).Any() || !ThingsOf(finding).Any() || finding.Is(HealthCodes.OsdMapFlags);
+        bool isTold =
+            DaemonsOf(finding).Any()
+            || !ThingsOf(finding).Any()
+            || finding.Is(HealthCodes.OsdMapFlags, HealthCodes.DaemonCrashing);
         return names.Length > 0 ? $"{finding.Summary} ({CauseText.Join(names)})"
             : isTold ? finding.Summary
             : $"{finding.Summary} ({Shorten(finding.Affected[0])}{more})";
