@@ -33,6 +33,8 @@ public sealed class MonitorProcess(
     Func<ClusterObserver, RequestDelegate> dashboard
 ) : IDaemon
 {
+    private readonly Dismissal _dismissal = new(folder, TimeProvider.System, context.Warn);
+    private volatile bool _hasStarted;
     private FaultSocket? _faults;
     private DaemonWeb? _web;
     private ClusterObserver? _view;
@@ -47,6 +49,7 @@ public sealed class MonitorProcess(
     /// <inheritdoc/>
     public async Task StartAsync(CancellationToken cancellation)
     {
+        _dismissal.RequireMember();
         string[] hosts = options.BindHost is { } bind
             ? [bind]
             : [options.Self.Address.Host, options.Self.AdminAddress.Host];
@@ -96,10 +99,11 @@ public sealed class MonitorProcess(
                     context.Log
                 )
                 {
-                    Failed = joining.Fail,
+                    Failed = failure => OnFailed(failure, joining),
                     Mirrors = Monitor.Status.MirrorHealth.Unchecked,
                 };
                 transport.Map = () => daemon.Map;
+                transport.Refused += _dismissal.OnRefused;
                 Start(daemon);
                 new MonitorSampler(context.Recorder, _thread.Loop, daemon).Start();
                 return Task.FromResult(daemon);
@@ -133,6 +137,7 @@ public sealed class MonitorProcess(
         ServeWeb(_daemon, _thread, _view);
         _faults = points is null ? null : FaultSocket.TryStart(context, _thread, points, faultFolder!);
         await joining.AwaitAsync(_thread, () => _daemon.LeaderId != 0).ConfigureAwait(false);
+        _hasStarted = true;
         context.Log.LogInformation(
             "{Daemon} listens on {Address}, admin API on {Admin}",
             context.Name,
@@ -184,11 +189,16 @@ public sealed class MonitorProcess(
         (_storage as IDisposable)?.Dispose();
     }
 
-    private static void Start(MonitorDaemon daemon)
+    private void Start(MonitorDaemon daemon)
     {
         try
         {
             daemon.Start();
+        }
+        catch (MonitorRemovedException e)
+        {
+            _dismissal.OnRemoved(e);
+            throw;
         }
         catch (RaftStorageCorruptException e)
         {
@@ -200,9 +210,24 @@ public sealed class MonitorProcess(
         }
     }
 
+    // A removal is no failure: the process ends in order, so that systemd does not start it again.
+    private void OnFailed(Exception failure, StartupAdmission joining)
+    {
+        if (failure is MonitorRemovedException removal)
+        {
+            _dismissal.OnRemoved(removal);
+            if (_hasStarted && context.AskToStop is not null)
+            {
+                return;
+            }
+        }
+
+        joining.Fail(failure);
+    }
+
     private void ServeWeb(MonitorDaemon daemon, LoopThread thread, ClusterObserver view)
     {
-        view.Start();
+        view.Start(_dismissal);
         _mirrors = new MirrorService(view, daemon);
         _mirrors.Start();
         var metrics = new MonitorMetrics(view, daemon, thread, _mirrors);

@@ -145,6 +145,9 @@ public sealed class MonitorDaemon : IDisposable
     /// </summary>
     public Notice? Alarm => _parts.Alarm.Raised;
 
+    /// <summary>How clients fare while there is no leader. Read on any thread.</summary>
+    public Notifications.ClientOutlook Outlook => _parts.RollCall.Outlook;
+
     /// <summary>Carries out <c>NotifyTest</c>; null where nothing sends messages.</summary>
     public Notifications.ITestSender? TestSender { get; set; }
 
@@ -356,6 +359,7 @@ public sealed class MonitorDaemon : IDisposable
         _context.Leader.Tick(_context.Loop.Now, _context.UnixMilliseconds);
         _context.Leader.Mutes.Tick(_parts.Status.View, _context.Loop.Now);
         _parts.Announcer.Tick(_context.Loop.Now, _context.UnixMilliseconds);
+        _parts.RollCall.Tick();
         _parts.Alarm.Tick();
         _parts.Membership.Tick();
         _parts.Disk.Tick();

@@ -79,12 +79,13 @@ internal sealed class MonitorParts
             () => context.UnixMilliseconds
         );
         Executor = new AdminExecutor(context, Driver, verbs, audit);
-        AdminCalls = new AdminRouter(context, Roster, Peers, Driver, Executor, Status, random);
+        RollCall = new OsdRollCall(context, Roster, Peers, Driver, Status);
+        AdminCalls = new AdminRouter(context, Roster, Peers, Driver, Executor, Status, RollCall, random);
         NewestEpoch = new NewestEpochQuery(context, AdminCalls);
         SessionCalls = new SessionCalls(AdminCalls);
         Health = new HealthQueries(context.State, context.Leader, Status.View, () => context.Loop.Now);
         Announcer = new Announcer(context.Leader, context.State, Health.Diagnose);
-        Alarm = new QuorumAlarm(context, Roster, Driver, Bulletins);
+        Alarm = new QuorumAlarm(context, Roster, Driver, Bulletins, RollCall);
 
         Driver.MapChanged += Peers.Reconcile;
         Driver.MapChanged += Publisher.PublishMap;
@@ -171,6 +172,8 @@ internal sealed class MonitorParts
     public HealthQueries Health { get; }
 
     public Announcer Announcer { get; }
+
+    public OsdRollCall RollCall { get; }
 
     public QuorumAlarm Alarm { get; }
 }

@@ -26,6 +26,11 @@ public static class MonitorStore
     /// <returns>Its path.</returns>
     public static string RaftFolder(string folder) => Path.Combine(folder, "raft");
 
+    /// <summary>The file that a monitor writes when it learns of its removal. Its systemd unit looks for it.</summary>
+    /// <param name="folder">The data folder.</param>
+    /// <returns>Its path.</returns>
+    public static string RemovalFile(string folder) => Path.Combine(folder, "removed");
+
     /// <summary>Whether a folder holds a monitor.</summary>
     /// <param name="folder">The data folder.</param>
     /// <returns>True after <see cref="Format"/>.</returns>
@@ -47,6 +52,7 @@ public static class MonitorStore
         }
 
         Directory.CreateDirectory(RaftFolder(folder));
+        File.Delete(RemovalFile(folder));
         using (var storage = new FileRaftStorage(RaftFolder(folder), new NodeId(options.Id)))
         {
             if (storage.Load() is null)

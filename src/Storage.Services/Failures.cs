@@ -34,8 +34,8 @@ public static class Failures
             OperatorException => e.Message,
             RpcException { StatusCode: StatusCode.Unavailable } rpc
                 when rpc.Status.Detail.Contains("no quorum", StringComparison.Ordinal) =>
-                $"no monitor serves requests: {rpc.Status.Detail}. Connected clients go on reading and writing while "
-                    + "no OSD fails. Start the missing monitors; 'storage mon status' says which they are.",
+                $"no monitor serves requests: {rpc.Status.Detail}. Start the missing monitors with 'storage node "
+                    + "start' on their nodes; 'storage mon status' says which they are.",
             RpcException { StatusCode: StatusCode.Unavailable } rpc =>
                 $"no monitor serves requests: {rpc.Status.Detail}. Is the cluster running (storage daemons), and a "
                     + "majority of its monitors? A secure cluster hangs up on whoever has no identity.",

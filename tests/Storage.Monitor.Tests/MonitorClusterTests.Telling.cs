@@ -47,6 +47,68 @@ public sealed partial class MonitorClusterTests
         Assert.True(_loop.RunUntil(() => _nodes[2].Daemon!.Alarm is null, TimeSpan.FromSeconds(10)));
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void WithoutAQuorumTheLastMonitorFindsOutWhoWaits(bool isRestarted)
+    {
+        const string GoOn = "connected clients go on",
+            Waits = "osd.0 does not answer, so reads and writes to pool vms wait";
+        Node last = _nodes[2];
+        Ask(
+            last,
+            "OsdCreate",
+            new OsdCreateRequest
+            {
+                Uuid = $"{CoreHarness.Uuid(0)}",
+                CrushWeight = 1,
+                Location = { ["root"] = "default", ["host"] = "h" },
+            },
+            OsdCreateReply.Parser
+        );
+        var osd = new FakeOsd(_network, 0, 55) { Answers = true };
+        osd.Connect(last.Options.Self.Address);
+        Assert.True(_loop.RunUntil(() => last.Daemon!.Map!.IsUp(new OsdId(0)), TimeSpan.FromSeconds(3)));
+        Ask(
+            last,
+            "PoolCreate",
+            new PoolCreateRequest
+            {
+                Name = "vms",
+                Size = 1,
+                Confirmed = true,
+            },
+            PoolCreateReply.Parser
+        );
+        Wait(1);
+        Kill(_nodes[0]);
+        Kill(_nodes[1]);
+
+        Assert.True(_loop.RunUntil(() => last.Daemon!.Alarm is not null, TimeSpan.FromSeconds(30)));
+        long began = last.Daemon!.Alarm!.BeganUnixMs;
+        AssertSaid(GoOn);
+
+        _network.Crash(osd.Transport);
+        if (isRestarted)
+        {
+            new FakeOsd(_network, 0, 56) { Answers = true }.Connect(last.Options.Self.Address);
+        }
+
+        Assert.True(_loop.RunUntil(() => last.Daemon.Alarm!.Cause.Harm == "unavailable", TimeSpan.FromSeconds(30)));
+        AssertSaid(Waits);
+        Assert.Equal(began, last.Daemon.Alarm.BeganUnixMs);
+
+        void AssertSaid(string effect) =>
+            Assert.All(
+                [
+                    last.Daemon!.Alarm!.Cause.Effect,
+                    Fail(last, "Status", new StatusRequest()).Message,
+                    Ask(last, "MonStatus", new MonStatusRequest(), MonStatusReply.Parser).Effect,
+                ],
+                (string text) => Assert.Contains(effect, text, StringComparison.Ordinal)
+            );
+    }
+
     [Fact]
     public void AReceiversSecretIsInNoMapListOrLog()
     {

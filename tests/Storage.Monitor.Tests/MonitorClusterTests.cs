@@ -730,9 +730,12 @@ public sealed partial class MonitorClusterTests : IDisposable
 
         public int Updates { get; private set; }
 
+        /// <summary>Whether it takes connections.</summary>
+        public bool Answers { get; init; }
+
         public void Connect(NodeAddress monitor)
         {
-            IListener listener = Transport.Listen(new NodeAddress($"osd{id}", 6800), _ => null);
+            IListener listener = Transport.Listen(new NodeAddress($"osd{id}", 6800), _ => Answers ? this : null);
             IConnection connection = Transport.Connect(monitor, this);
             var writer = new WireWriter();
             new MapSubscribe(Epoch.None).Encode(writer);

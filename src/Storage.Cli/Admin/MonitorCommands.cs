@@ -39,6 +39,11 @@ internal static class MonitorCommands
                             + $"{(reply.Leader.Length > 0 ? reply.Leader : "none")}, quorum "
                             + $"{string.Join(',', reply.Quorum)}"
                     );
+                    if (reply.Effect.Length > 0)
+                    {
+                        console.WriteLine($"no quorum: {reply.Effect}");
+                    }
+
                     Table table = Terminal.Table("NAME", "STATE", "ADDRESS", "ADMIN", ">BEHIND");
                     foreach (MonitorInfo monitor in reply.Monitors)
                     {

@@ -75,6 +75,9 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     /// <summary>Whether this monitor knows of a leader. Without one, no request to the monitors is answered.</summary>
     public bool HasLeader => daemon.LeaderId != 0;
 
+    /// <summary>Without a leader: who waits, or that clients go on, as a part of a sentence.</summary>
+    public string Outlook => daemon.Outlook.Text;
+
     /// <summary>The logins through providers at this monitor.</summary>
     public PersonLogins People => field ??= new(new MonitorLoginHost(this, daemon), daemon.Clock);
 
@@ -110,10 +113,10 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             Monitors = [.. Map.Monitors.Select(MonitorEntry.Of)],
         };
 
-    internal void Start()
+    internal void Start(Dismissal dismissal)
     {
         var contents = new ContentSurvey(this, daemon);
-        daemon.TestSender = _courier = new Courier(this, daemon);
+        daemon.TestSender = _courier = new Courier(this, daemon, dismissal);
         daemon.LoginTest = People.Clients.TestAsync;
         _chores = Task.WhenAll(
             KeepHistoryAsync(),
@@ -132,6 +135,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the audit of buckets", TimeSpan.FromSeconds(2), contents.AuditBucketsAsync),
             RepeatAsync("the names of damaged data", s_look, contents.NameDamageAsync),
             RepeatAsync("the delivery of messages", TimeSpan.FromSeconds(1), _courier.TickAsync),
+            RepeatAsync("the watch for a removal", TimeSpan.FromSeconds(1), _ => EndIfDismissed(dismissal)),
             RepeatAsync("the upkeep of logins", TimeSpan.FromSeconds(1), KeepLoginsAsync),
             RepeatAsync("the test of login providers", TimeSpan.FromSeconds(30), People.Clients.ProbeAsync),
             RepeatAsync("the review of directories' people", TimeSpan.FromMinutes(5), ReviewPeopleAsync),
@@ -180,6 +184,16 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     {
         _wantsCensus = true;
         return _client is { IsCompletedSuccessfully: true } open ? open.Result.Data.LastCensus : null;
+    }
+
+    private Task EndIfDismissed(Dismissal dismissal)
+    {
+        if (dismissal.Judge(HasLeader, _courier!.HasOpenAlarm) is { } why && context.AskToStop?.Invoke() == true)
+        {
+            context.Warn(why);
+        }
+
+        return Task.CompletedTask;
     }
 
     /// <summary>Asks all monitors who is connected to them.</summary>

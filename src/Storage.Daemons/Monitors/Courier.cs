@@ -10,7 +10,9 @@ namespace Storage.Daemons.Monitors;
 /// <summary>Carries notices to their receivers, and the audit log to syslog, from a monitor's process. Each receiver
 /// has a task of its own, so one that hangs holds up nobody else. A message is sent until it is taken, and so may come
 /// twice if the leader dies in between.</summary>
-internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon) : ITestSender, IAsyncDisposable
+internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismissal dismissal)
+    : ITestSender,
+        IAsyncDisposable
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(30);
@@ -19,6 +21,21 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon) : ITes
     private readonly Lazy<NoticeSender> _sender = new(() => new NoticeSender(s_patience));
     private readonly QuorumCalls _quorumCalls = new(view.Folder);
     private readonly Dictionary<string, Route> _routes = [];
+
+    /// <summary>Whether a receiver has been told that this monitor has no quorum, and not that this is over.</summary>
+    public bool HasOpenAlarm => Outbox.Receivers.Any(receiver => _quorumCalls.IsOpen(receiver.Name));
+
+    private Notice? Alarm => dismissal.IsSilenced ? null : daemon.Alarm;
+
+    // What ends an alarm; null while the quorum is not back for sure.
+    private string? AllClear =>
+        dismissal.IsSilenced ? $"mon.{daemon.Name} is no part of the cluster any more, and sends nothing further"
+        : view is { HasLeader: true, LastPicture: { Status.Quorum.AgeMs: > 10_000 } picture }
+        && DateTimeOffset.UtcNow - picture.Time < TimeSpan.FromSeconds(10)
+            ? picture.Status.Headline
+        : null;
+
+    private long Now => daemon.Clock.GetUtcNow().ToUnixTimeMilliseconds();
 
     private Outbox Outbox => new(daemon.State.Records);
 
@@ -128,7 +145,7 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon) : ITes
         }
 
         if (
-            await _quorumCalls.ServeAsync(receiver.Name, daemon.Alarm, view, notice =>
+            await _quorumCalls.ServeAsync(receiver.Name, Alarm, AllClear, Now, notice =>
                 SendAsync(receiver, notice, ending)
             ) is
             { } problem

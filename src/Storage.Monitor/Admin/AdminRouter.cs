@@ -19,6 +19,7 @@ internal sealed class AdminRouter(
     RaftDriver driver,
     AdminExecutor executor,
     QuorumStatus status,
+    Notifications.OsdRollCall osds,
     Random random
 )
 {
@@ -154,7 +155,9 @@ internal sealed class AdminRouter(
         if (call.Method == "MonStatus" && (context.Map is null || call.Principal.RightsIn(context.Map) is not null))
         {
             // Without a quorum an operator needs this answer most, so this monitor gives its own view.
-            call.Complete(Refusal.None, status.MonStatus().ToByteArray());
+            MonStatusReply own = status.MonStatus();
+            own.Effect = context.Raft.Leader.IsNone && MayKnowOfPools(call.Principal) ? osds.Outlook.Text : "";
+            call.Complete(Refusal.None, own.ToByteArray());
             return;
         }
 
@@ -162,7 +165,8 @@ internal sealed class AdminRouter(
         const string Unknown = "a change may or may not have been made, and may still be: 'storage log last' tells";
         string reachable =
             $"reachable monitors are {string.Join(", ", status.View().InQuorum.Select(name => "mon." + name))} of "
-            + $"{roster.Monitors.Count}{status.Ailments()}";
+            + $"{roster.Monitors.Count}{status.Ailments()}"
+            + (MayKnowOfPools(call.Principal) ? $"; {osds.Outlook.Text}" : "");
         call.Complete(
             !call.WasSent && (context.Raft.Leader.IsNone || !call.IsAtLeader)
                 ? new Refusal(RefusalReason.Unavailable, $"no quorum: {reachable}")
@@ -178,6 +182,9 @@ internal sealed class AdminRouter(
             default
         );
     }
+
+    private bool MayKnowOfPools(Cluster.Principal who) =>
+        context.Map is { } map && who.RightsIn(map) is { Cluster: not Cluster.Access.None };
 
     private void Finish(AdminCall call, Refusal refusal, ReadOnlyMemory<byte> reply)
     {

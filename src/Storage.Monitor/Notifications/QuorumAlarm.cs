@@ -11,13 +11,22 @@ internal sealed class QuorumAlarm(
     MonitorContext context,
     MonitorRoster roster,
     RaftDriver driver,
-    BulletinExchange bulletins
+    BulletinExchange bulletins,
+    OsdRollCall osds
 )
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(25);
 
+    // One probe that was too slow is no news.
+    private static readonly TimeSpan s_settling = TimeSpan.FromSeconds(15);
+
+    private TimeSpan _heldAt;
+
     /// <summary>What this monitor has to tell; null while it has a leader, or another monitor tells.</summary>
     public Notice? Raised { get; private set; }
+
+    // Whether redundancy is lacking is not known without a leader.
+    private string Harm => osds.Outlook.Harm.Or(DataState.Unknown).Word();
 
     public void Tick()
     {
@@ -30,6 +39,7 @@ internal sealed class QuorumAlarm(
                     Id = HealthCodes.MonStateOld.Name,
                     What = halt.Message,
                     NextStep = "run 'storage health --detail'",
+                    Harm = DataState.Unknown.Word(),
                 }
             );
             return;
@@ -45,21 +55,15 @@ internal sealed class QuorumAlarm(
         ILookup<bool, Cluster.MonitorInfo> heard = roster.Monitors.ToLookup(monitor =>
             bulletins.Of(monitor.Id) is not null
         );
-        if (Raised is not null || heard[true].Any(monitor => monitor.Id < context.Id))
-        {
-            return;
-        }
-
-        // The others go on without a monitor whose disk hangs, or whose history differs.
-        bool isLeftOut = driver.IsStalled || roster.Monitors.Any(monitor => bulletins.IsForked(monitor.Id));
-        if (isLeftOut && 2 * (heard[true].Count() - 1) > roster.Monitors.Count)
+        if (Raised is null ? !HasToTell(heard[true]) : !MayRenew(Raised))
         {
             return;
         }
 
         // A monitor that is cut off cannot know whether the others have a quorum.
         string[] silent = [.. heard[false].Select(monitor => "mon." + monitor.Name)];
-        long began = context.UnixMilliseconds - (long)lasted.TotalMilliseconds;
+        long began = Raised?.BeganUnixMs ?? context.UnixMilliseconds - (long)lasted.TotalMilliseconds;
+        _heldAt = context.Loop.Now;
         Raised = Begin(
             began,
             new HealthCause
@@ -68,14 +72,25 @@ internal sealed class QuorumAlarm(
                 What =
                     $"mon.{context.Name} has no quorum since {CauseText.Time(began, context.UnixMilliseconds)}"
                     + (silent.Length > 0 ? $", and does not hear {CauseText.Join(silent)}" : ""),
-                Effect = "without a quorum, nothing can be changed and no failure is handled",
+                Effect = $"{osds.Outlook.Text}; nothing can be changed and no failure is handled",
+                Harm = Harm,
                 NextStep =
                     "run 'storage mon status'. Start the missing monitors with 'storage node start' on their nodes, "
-                    + "and check the network between them",
+                    + "and check the network between them. If they are lost for good, see 'storage mon rebuild --help'",
                 Daemons = { silent },
             }
         );
     }
+
+    private bool HasToTell(IEnumerable<Cluster.MonitorInfo> heard)
+    {
+        // The others go on without a monitor whose disk hangs, or whose history differs.
+        bool isLeftOut = driver.IsStalled || roster.Monitors.Any(monitor => bulletins.IsForked(monitor.Id));
+        return !heard.Any(monitor => monitor.Id < context.Id)
+            && !(isLeftOut && 2 * (heard.Count() - 1) > roster.Monitors.Count);
+    }
+
+    private bool MayRenew(Notice raised) => raised.Cause.Harm == Harm || context.Loop.Now - _heldAt >= s_settling;
 
     private Notice Begin(long began, HealthCause cause) =>
         new()
@@ -83,11 +98,6 @@ internal sealed class QuorumAlarm(
             Kind = NoticeKind.Began,
             TimeUnixMs = context.UnixMilliseconds,
             BeganUnixMs = began,
-            Cause = new HealthCause(cause)
-            {
-                Severity = HealthStatus.Err,
-                SinceUnixMs = began,
-                Harm = DataState.Unknown.Word(),
-            },
+            Cause = new HealthCause(cause) { Severity = HealthStatus.Err, SinceUnixMs = began },
         };
 }

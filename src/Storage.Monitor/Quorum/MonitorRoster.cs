@@ -44,7 +44,7 @@ internal sealed class MonitorRoster(MonitorContext context)
         && context.Raft.IsConfigurationCommitted;
 
     /// <summary>Returns the error with which a removed monitor ends.</summary>
-    public InvalidOperationException RemovedFailure() =>
+    public MonitorRemovedException RemovedFailure() =>
         new(
             $"mon.{context.Name} (id {context.Id}) was removed from the cluster; its folder is of no use any "
                 + "more, and a new monitor needs a new one (mon add)"

@@ -14,13 +14,20 @@ public sealed record NoticeText(Notice Notice, Guid Cluster, string Label)
     public string ClusterName => Label.Length > 0 ? Label : $"Storage {Cluster.ToString()[..8]}";
 
     /// <summary>The same in all messages about one cause, from its beginning to its end.</summary>
-    public string Thread =>
-        $"{Cluster:N}.{Notice.BeganUnixMs}.{Crc32C.Compute(System.Text.Encoding.UTF8.GetBytes(Notice.Cause.Id)):x8}";
+    public string Thread => $"{Cluster:N}.{Notice.BeganUnixMs}.{Checksum(Notice.Cause.Id)}";
 
     /// <summary>The same only if a message is sent twice.</summary>
-    public string Id => Notice.Kind == NoticeKind.Began ? Thread : $"{Thread}.{Event}{Notice.Sequence}";
+    public string Id =>
+        Notice switch
+        {
+            { Kind: NoticeKind.Began } => Thread,
+            { Kind: NoticeKind.Test } => $"{Thread}.{Event}{Checksum(Notice.Cause.What)}", // which names the monitor
+            { Sequence: 0, Kind: not NoticeKind.Ended } => $"{Thread}.{Event}{Notice.TimeUnixMs}",
+            _ => $"{Thread}.{Event}{Notice.Sequence}",
+        };
 
-    /// <summary><c>began</c>, <c>worse</c>, <c>better</c>, <c>ended</c>, <c>replaced</c> or <c>test</c>.</summary>
+    /// <summary><c>began</c>, <c>worse</c>, <c>better</c>, <c>reminder</c>, <c>ended</c>, <c>replaced</c> or
+    /// <c>test</c>.</summary>
     public string Event => Notice.Kind.ToString().ToLowerInvariant();
 
     /// <summary>Whether the cause is over, or goes on under another name.</summary>
@@ -31,9 +38,10 @@ public sealed record NoticeText(Notice Notice, Guid Cluster, string Label)
         $"[{ClusterName}] "
         + Notice.Kind switch
         {
-            NoticeKind.Began => $"{(IsCritical(Notice.Cause) ? "CRITICAL" : "WARNING")}: {Notice.Cause.Sentence}",
+            NoticeKind.Began => $"{Urgency}: {Notice.Cause.Sentence}",
             NoticeKind.Worse => $"WORSE: {Notice.Cause.Sentence}",
             NoticeKind.Better => $"BETTER: {Notice.Cause.Sentence}",
+            NoticeKind.Reminder => $"STILL {Urgency}: {Notice.Cause.Sentence}",
             NoticeKind.Test => $"TEST: {Notice.Cause.What}",
             _ => $"{(Notice.GivenUp ? "GIVEN UP" : "RESOLVED")}: {Notice.Cause.What}",
         };
@@ -41,12 +49,19 @@ public sealed record NoticeText(Notice Notice, Guid Cluster, string Label)
     /// <summary>What follows the title.</summary>
     public string Body =>
         Notice.Kind == NoticeKind.Test ? "Nothing is wrong."
-        : !IsOver ? $"What to do: {Notice.Cause.NextStep}.\n'storage health --detail' has all details."
+        : !IsOver ? $"What to do: {Notice.Cause.NextStep}.{Duration}{Details}"
         : (
             Notice.GivenUp
                 ? "Its OSDs are still down, but an operator has marked them out."
                 : $"This has ended after {Length}."
         ) + (Notice.Headline.Length == 0 ? "\nThe cluster is healthy." : $"\nHealth now says: {Notice.Headline}.");
+
+    private string Urgency => IsCritical(Notice.Cause) ? "CRITICAL" : "WARNING";
+
+    private string Duration => Notice.Kind == NoticeKind.Reminder ? $"\nThis has lasted {Length}." : "";
+
+    // Only a leader knows of health. What a monitor tells without one has no number.
+    private string Details => Notice.Sequence > 0 ? "\n'storage health --detail' has all details." : "";
 
     private string Length =>
         Durations.Rough(TimeSpan.FromMilliseconds(Math.Max(0, Notice.TimeUnixMs - Notice.BeganUnixMs)));
@@ -54,4 +69,6 @@ public sealed record NoticeText(Notice Notice, Guid Cluster, string Label)
     /// <summary>Whether a cause is an error, or harms clients.</summary>
     public static bool IsCritical(HealthCause cause) =>
         cause.Severity == HealthStatus.Err || DataStates.Parse(cause.Harm) >= DataState.Damaged;
+
+    private static string Checksum(string text) => $"{Crc32C.Compute(System.Text.Encoding.UTF8.GetBytes(text)):x8}";
 }

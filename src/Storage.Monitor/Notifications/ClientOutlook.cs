@@ -1,0 +1,13 @@
+using Storage.Cluster;
+
+namespace Storage.Monitor.Notifications;
+
+/// <summary>How clients fare while the monitors have no quorum.</summary>
+/// <param name="Harm">The state of the pool that is hit hardest.</param>
+/// <param name="Text">Who waits, or that clients go on; without a capital letter and a full stop.</param>
+public sealed record ClientOutlook(DataState Harm, string Text)
+{
+    /// <summary>The OSDs have not been asked yet.</summary>
+    public static ClientOutlook Unknown { get; } =
+        new(DataState.Unknown, "whether clients go on is not known yet: they wait if an OSD has failed too");
+}
