@@ -15,6 +15,15 @@ public sealed class VolumeServiceTests
     private ClusterServices Services => field ??= _world.NewServices();
 
     [Fact]
+    public void ThePoolsToListAreThoseInWhichTheCallerMayRead() =>
+        _world.Run(async () =>
+        {
+            Caller tenant = await _world.AddTenantAsync("a");
+            Assert.Equal(["fast"], await Services.Volumes.ListPoolsAsync(tenant, default));
+            Assert.Equal(["fast", "pool", "slow"], await Services.Volumes.ListPoolsAsync(s_self, default));
+        });
+
+    [Fact]
     public void ARepeatedCreationIsTheSameVolumeAndAnyDifferenceIsAConflict() =>
         _world.Run(async () =>
         {

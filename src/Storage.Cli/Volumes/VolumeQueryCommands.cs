@@ -11,47 +11,59 @@ internal static class VolumeQueryCommands
 {
     public static Verb List()
     {
-        var pool = new Argument<string>("POOL")
+        var pool = new Argument<string?>("POOL")
         {
-            Description = "The pool, or POOL/NAMESPACE.",
-            DefaultValueFactory = _ => VolumeName.DefaultPool,
+            Description = $"The pool, or POOL/NAMESPACE; default '{VolumeName.DefaultPool}'.",
+            Arity = ArgumentArity.ZeroOrOne,
         };
         var protection = new Option<bool>("--protection")
         {
             Description = "Show each volume's last snapshot, backup and mirrored moment, and what has lapsed.",
         };
-        return new Verb("ls", "The volumes of a pool.", "storage volume ls", "storage volume ls fast --json")
+        var all = new Option<bool>("--all") { Description = "List all pools in which you may read volumes." };
+        return new Verb(
+            "ls",
+            "The volumes of a pool, or of all.",
+            "storage volume ls --all",
+            "storage volume ls fast --json"
+        )
         {
             pool,
             protection,
+            all,
         }.Does(
             async (run, cancellation) =>
             {
-                string[] place = run.Get(pool).Split('/', 2);
+                if (run.Get(all) && run.Get(pool) is not null)
+                {
+                    throw new OperatorException("name a pool or give --all, but not both.");
+                }
+
+                string[] readable = [];
                 List<VolumeList> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token =>
-                                services.Volumes.ListAsync(
-                                    new ListVolumesRequest
-                                    {
-                                        Pool = place[0],
-                                        Namespace = place.ElementAtOrDefault(1) ?? "",
-                                        PageSize = Pages.Largest,
-                                        PageToken = token,
-                                        FindProtection = run.Get(protection),
-                                    },
-                                    caller,
-                                    cancellation
-                                ),
-                            page => page.NextPageToken
-                        ),
+                    async (services, caller) =>
+                    {
+                        readable = await services.Volumes.ListPoolsAsync(caller, cancellation);
+                        List<VolumeList> found = [];
+                        foreach (string place in run.Get(all) ? readable : [run.Get(pool) ?? VolumeName.DefaultPool])
+                        {
+                            found.AddRange(await ListAsync(services, caller, place, run.Get(protection), cancellation));
+                        }
+
+                        return found;
+                    },
                     cancellation
                 );
                 Volume[] volumes = [.. pages.SelectMany(page => page.Volumes)];
                 run.Print(volumes, console =>
                     (run.Get(protection) ? VolumeProtectionCommands.Show(volumes) : Show(volumes)).Print(console)
                 );
+                bool hasOthers = readable.Any(name => name != VolumeName.DefaultPool);
+                if (hasOthers && !run.Json && run.Get(pool) is null && !run.Get(all))
+                {
+                    ServiceCalls.Warn($"this is only the pool '{VolumeName.DefaultPool}'; --all lists the others too");
+                }
+
                 FailForDamaged(pages.SelectMany(page => page.Damaged));
             }
         );
@@ -81,6 +93,33 @@ internal static class VolumeQueryCommands
                 );
                 run.Print(volume, string.Join('\n', Describe(volume)));
             }
+        );
+    }
+
+    private static Task<List<VolumeList>> ListAsync(
+        ClusterServices services,
+        Caller caller,
+        string place,
+        bool findsProtection,
+        CancellationToken cancellation
+    )
+    {
+        string[] parts = place.Split('/', 2);
+        return Pages.AllAsync(
+            token =>
+                services.Volumes.ListAsync(
+                    new ListVolumesRequest
+                    {
+                        Pool = parts[0],
+                        Namespace = parts.ElementAtOrDefault(1) ?? "",
+                        PageSize = Pages.Largest,
+                        PageToken = token,
+                        FindProtection = findsProtection,
+                    },
+                    caller,
+                    cancellation
+                ),
+            page => page.NextPageToken
         );
     }
 

@@ -85,6 +85,13 @@ internal sealed class ReadableVolumes(Capabilities rights, ClusterMap map)
             ? rights.OnVolumes(found, inside).HasFlag(Access.Read)
             : CallerRights.IsOperator(rights);
 
+    /// <summary>The pools that may have volumes for the caller, by name.</summary>
+    public IEnumerable<string> Pools =>
+        from pool in map.VisiblePools
+        where VolumeName.MayHoldVolumes(pool) || pool.Application.Length == 0
+        where PrefixesIn(pool.Name).Count > 0
+        select pool.Name;
+
     /// <summary>How the readable names of a pool's directory begin, in the directory's order.</summary>
     public List<string> PrefixesIn(string pool) =>
         Contains(pool, null)

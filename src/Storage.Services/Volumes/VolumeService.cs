@@ -114,6 +114,10 @@ public sealed class VolumeService(ServiceContext context)
     public Task<VolumeList> ListAsync(ListVolumesRequest request, Caller caller, CancellationToken cancellation) =>
         VolumePageReader.ReadAsync(context, request, caller, cancellation);
 
+    /// <summary>Names the pools in which the caller may list volumes, in alphabetical order. It asks no OSD.</summary>
+    public async Task<string[]> ListPoolsAsync(Caller caller, CancellationToken cancellation) =>
+        [.. (await ReadableVolumes.OfAsync(context, caller, cancellation)).Pools.Order(StringComparer.Ordinal)];
+
     /// <summary>Changes the size that a volume's clients can use.</summary>
     /// <exception cref="VolumeException">There is no such volume, or the size is out of range, or the namespace is
     /// full, or the volume would shrink while somebody has it open.</exception>
