@@ -240,6 +240,10 @@ public static class FormatLevel
     /// and remove it.</summary>
     public const byte PoolSchedules = NamedLosses;
 
+    /// <summary>A schedule may be paused, or have a run out of turn. Older gateways would run the first all the same,
+    /// and count the times of the second from that run.</summary>
+    public const byte PausedSchedules = NamedLosses;
+
     /// <summary>A range of a bucket's index may end before keys that its shards once took. Older gateways would open
     /// these shards for such keys again.</summary>
     public const byte S3CutRanges = NamedLosses;

@@ -37,6 +37,12 @@ public static class LoadMetrics
     /// <summary>Time in which those cores had nothing to run, all together.</summary>
     public const string Idle = "storage_host_idle_seconds_total";
 
+    /// <summary>Bytes of a machine's memory.</summary>
+    public const string Memory = "storage_host_memory_bytes";
+
+    /// <summary>Those of them that programs could still get without swapping.</summary>
+    public const string AvailableMemory = "storage_host_memory_available_bytes";
+
     /// <summary>Bytes that a network interface has received, by its name.</summary>
     public const string Received = "storage_host_received_bytes_total";
 
@@ -75,6 +81,19 @@ public static class LoadMetrics
             page.Gauge(Cores, "Cores of the machine")
                 .Add(lines.Skip(1).Count(line => line.StartsWith("cpu", StringComparison.Ordinal)));
             page.Counter(Idle, "Time in which its cores had nothing to run").Add(ticks / TicksPerSecond);
+        }
+
+        foreach (string line in SystemFiles.Read(Path.Combine(root, "proc/meminfo"))?.Split('\n') ?? [])
+        {
+            switch (line.Split(' ', StringSplitOptions.RemoveEmptyEntries))
+            {
+                case ["MemTotal:", var text, "kB"] when Parse(text) is { } kibibytes:
+                    page.Gauge(Memory, "Memory of the machine").Add(kibibytes * 1024);
+                    break;
+                case ["MemAvailable:", var text, "kB"] when Parse(text) is { } kibibytes:
+                    page.Gauge(AvailableMemory, "What programs could still get").Add(kibibytes * 1024);
+                    break;
+            }
         }
 
         // Bonds, bridges and guests' taps have no device, and their traffic passes an interface that has one. A

@@ -107,8 +107,11 @@ public sealed class JobServiceTests
                 Assert.Single((await _world.OverdueAsync("fast")).Failed),
                 StringComparison.Ordinal
             );
+            var failed = new ListJobsRequest { Failed = true };
+            Assert.Equal(own.Id, Assert.Single((await Jobs.ListAsync(failed, Caller.Self, default)).Jobs).Id);
             await Jobs.CancelAsync(new() { Id = own.Id }, Caller.Self, default);
             Assert.Empty((await _world.OverdueAsync("fast")).Failed);
+            Assert.Empty((await Jobs.ListAsync(failed, Caller.Self, default)).Jobs);
         });
 
     [Fact]

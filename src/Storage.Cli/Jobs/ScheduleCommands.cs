@@ -18,7 +18,20 @@ internal static class ScheduleCommands
             "Snapshots and backups that gateways make at regular times.",
             Create(),
             List(),
+            ScheduleChangeCommands.Set(),
+            ScheduleChangeCommands.Pause(),
+            ScheduleChangeCommands.Resume(),
+            ScheduleChangeCommands.Run(),
             Remove()
+        );
+
+    /// <summary>Says what a schedule does, and when next.</summary>
+    internal static string Sentence(Schedule schedule) =>
+        $"schedule {schedule.Name}: a {What(schedule)} {(schedule.HasCron ? "by" : "every")} {Every(schedule)}, "
+        + (
+            schedule.HasPausedSince
+                ? $"paused until 'storage schedule resume {ShellWord.Quote(schedule.Name)}'"
+                : $"next at {schedule.NextRun}{OnItsClocks(schedule)}"
         );
 
     private static Verb Create()
@@ -104,11 +117,7 @@ internal static class ScheduleCommands
                         (services, caller) => services.Schedules.CreateAsync(request, caller, cancellation),
                         cancellation
                     );
-                    run.Print(
-                        made,
-                        $"schedule {made.Name}: a {What(made)} {(made.HasCron ? "by" : "every")} {Every(made)}, "
-                            + $"next at {made.NextRun}{OnItsClocks(made)}"
-                    );
+                    run.Print(made, Sentence(made));
                 }
             );
     }
@@ -198,9 +207,9 @@ internal static class ScheduleCommands
                 one.Name,
                 What(one),
                 Every(one),
-                Keeps(one.Keep ?? new()),
+                ScheduleText.Keeps(one),
                 one.LastRun,
-                one.NextRun,
+                one.HasPausedSince ? "" : one.NextRun,
                 one.MissedRuns,
                 state
             );
@@ -219,32 +228,7 @@ internal static class ScheduleCommands
         + (schedule.HasTarget ? $" to {schedule.Target}" : "");
 
     private static string Every(Schedule schedule) =>
-        (schedule.HasCron ? $"'{schedule.Cron}'" : Interval(schedule))
+        (schedule.HasCron ? $"'{schedule.Cron}'" : ScheduleText.Interval(schedule))
         + (schedule.HasAt && schedule.HasTimeZone ? $" from {schedule.At}" : "")
         + (schedule.HasTimeZone ? $" in {schedule.TimeZone}" : "");
-
-    private static string Interval(Schedule schedule) =>
-        schedule.EverySeconds switch
-        {
-            long seconds when seconds % TimeSpan.SecondsPerDay == 0 => $"{seconds / TimeSpan.SecondsPerDay}d",
-            long seconds when seconds % TimeSpan.SecondsPerHour == 0 => $"{seconds / TimeSpan.SecondsPerHour}h",
-            long seconds when seconds % 60 == 0 => $"{seconds / 60}m",
-            long seconds => $"{seconds}s",
-        };
-
-    private static string Keeps(BackupRetention keep)
-    {
-        (string Rule, int Count)[] rules =
-        [
-            ("last", keep.Last),
-            ("hourly", keep.Hourly),
-            ("daily", keep.Daily),
-            ("weekly", keep.Weekly),
-            ("monthly", keep.Monthly),
-        ];
-        return string.Join(
-            ", ",
-            rules.Where(one => one.Count > 0).Select(one => $"{one.Count} {one.Rule}").DefaultIfEmpty("all")
-        );
-    }
 }

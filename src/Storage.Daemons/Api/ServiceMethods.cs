@@ -152,6 +152,8 @@ internal static class ServiceMethods
         ["CreateSchedule"] = s => s.Schedules.CreateAsync,
         ["GetSchedule"] = s => s.Schedules.GetAsync,
         ["ListSchedules"] = s => s.Schedules.ListAsync,
+        ["UpdateSchedule"] = s => s.Schedules.UpdateAsync,
+        ["RunSchedule"] = s => s.Schedules.RunAsync,
         ["RemoveSchedule"] = s => s.Schedules.RemoveAsync,
 
         // ShareApi

@@ -97,6 +97,11 @@ public sealed class JobService(ClusterServices services)
     /// <summary>Lists a page of the jobs that the caller may see.</summary>
     public async Task<ListJobsReply> ListAsync(ListJobsRequest request, Caller caller, CancellationToken cancellation)
     {
+        if (request is { Active: true, Failed: true })
+        {
+            throw new ServiceException(ErrorCode.Invalid, "a failed job has ended: ask for active or for failed ones");
+        }
+
         TenantListing listing = await TenantListing.BeginAsync(
             Context,
             caller,
@@ -107,7 +112,9 @@ public sealed class JobService(ClusterServices services)
         var reply = new ListJobsReply();
         reply.NextPageToken = await listing.ReadPageAsync(
             OperatorObjects.Jobs,
-            request.Active ? JobTable.ActiveKeys : JobTable.TenantKeys,
+            request.Active ? JobTable.ActiveKeys
+                : request.Failed ? JobTable.FailedKeys
+                : JobTable.TenantKeys,
             async (client, pool, prefix, after, most) =>
             {
                 var table = new JobTable(client, pool);

@@ -21,10 +21,10 @@ internal sealed class JobTable(IObjectClient client, long pool)
 {
     public const string ActiveKeys = "active/";
     public const string TenantKeys = "tenant/";
+    public const string FailedKeys = "failed/";
 
     private const string JobKeys = "job/";
     private const string RequestKeys = "request/";
-    private const string FailedKeys = "failed/";
     private const int RemovedAtOnce = 64;
 
     private readonly RecordObject _records = new(

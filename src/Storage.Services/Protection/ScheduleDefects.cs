@@ -20,6 +20,11 @@ internal sealed class ScheduleDefects(ClusterMap map, IEnumerable<BackupTargetTa
     /// <param name="record">The schedule.</param>
     public string? Find(PoolInfo home, ScheduleRecord record)
     {
+        if (record.Schedule.HasPausedSince)
+        {
+            return "it is paused until 'storage schedule resume'";
+        }
+
         string creator = record.Schedule.Submitter;
         BackupPlace? ofTenant = null;
         if (creator.Length > 0)

@@ -57,6 +57,7 @@ public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<str
         return new OverdueWork(
             [
                 .. missed
+                    .Where(one => !one.Rests)
                     .DistinctBy(one => one.Key)
                     .Take(Most)
                     .Select(one => Explain(one.Describe(pool.Name, now, grace))),

@@ -24,6 +24,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         Pending,
         Failed,
         Paused,
+        PassedOver,
         Ended,
     }
 
@@ -40,6 +41,11 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
     private ScheduleTiming Timing => _timing ??= new(_record.Schedule);
 
     private long Now => Context.Time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    private long NextDue => _record.RegularDue != 0 ? _record.RegularDue : Timing.After(_record.Due);
+
+    // A backup job that has begun is followed to its end.
+    private bool IsHeldBack => _record is { Schedule.HasPausedSince: true, RegularDue: 0, Job: "" };
 
     private VolumeName Name => seen.NameIn(pool.Name);
 
@@ -108,7 +114,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
     // A run may work until the next one is due, unless volumes fail.
     private void NoteProgress(ScheduleRecord renewal)
     {
-        MissFrom(_record.Sweep?.Failed > 0 ? Now : Timing.After(_record.Due));
+        MissFrom(_record.Sweep?.Failed > 0 ? Now : NextDue);
         (renewal.Sweep, renewal.MissedFrom) = (_record.Sweep?.Clone(), _record.MissedFrom);
     }
 
@@ -120,21 +126,35 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
             if (seen.IsAheadOf(Context.Time.GetUtcNow(), Options.Grace))
             {
                 // A clock that was ahead has planned this run. The time comes back even if the timing fails.
-                (long planned, _record.Due, _record.MissedFrom) = (_record.Due, Now, 0);
+                long planned = Math.Max(_record.Due, _record.RegularDue);
+                (_record.Due, _record.RegularDue, _record.MissedFrom) = (Now, 0, 0);
                 _record.Schedule.MissedRuns = 0; // it has counted due times that never came
                 _record.Sweep = null;
                 _record.Due = Timing.GoBack(planned, _record.Due);
             }
 
             bool hasBegun = _record.Job.Length > 0 || _record.Sweep is not null;
-            (_record.Due, long passed) = hasBegun ? (_record.Due, 0) : Timing.CatchUp(_record.Due, Now);
+            long passed = hasBegun ? 0 : CatchUp();
             _record.FailedRounds = passed > 0 ? 0 : _record.FailedRounds;
-            _record.Schedule.MissedRuns += _record.IsPaused ? 0 : passed;
+            _record.Schedule.MissedRuns += _record.IsPaused || _record.Schedule.HasPausedSince ? 0 : passed;
         }
         catch (ServiceException)
         {
             // The try fails for the same reason once it is claimed, so health shows it and another gateway follows.
         }
+    }
+
+    // A run that a user has asked for becomes the regular one when that is due too.
+    private long CatchUp()
+    {
+        if (_record.RegularDue > Now)
+        {
+            return 0;
+        }
+
+        (_record.Due, long passed) = Timing.CatchUp(Math.Max(_record.Due, _record.RegularDue), Now);
+        _record.RegularDue = _record.RegularDue == 0 ? 0 : Timing.After(_record.Due);
+        return passed;
     }
 
     private void MissFrom(long time)
@@ -148,7 +168,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         // Only a failure that is no refusal can leave operations under way.
         _record.Owner = Failure is null or VolumeException or ServiceException ? 0 : _record.Owner;
         (_record.IsPaused, _record.Sweep) = (outcome == Outcome.Paused, null);
-        if (outcome is Outcome.Done or Outcome.Skipped or Outcome.Paused)
+        if (outcome is Outcome.Done or Outcome.Skipped or Outcome.Paused or Outcome.PassedOver)
         {
             _record.Schedule.MissedRuns += outcome == Outcome.Skipped ? 1 : 0;
             if (outcome == Outcome.Done)
@@ -156,20 +176,21 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
                 _record.Schedule.LastRun = Times.Text(_record.Due);
             }
 
-            ScheduleTiming.Plan(_record, _record.Due, Timing.After(_record.Due));
+            ScheduleTiming.Plan(_record, _record.Due, NextDue);
+            _record.RegularDue = 0;
             (_record.MissedFrom, _record.Tries, _record.Job, _record.FailedRounds) = (0, 0, "", 0);
             return;
         }
 
         // A backup may wait and work until the next one is due. Chance spreads the tries of many schedules.
-        MissFrom(outcome == Outcome.Pending ? Timing.After(_record.Due) : Now);
+        MissFrom(outcome == Outcome.Pending ? NextDue : Now);
         double delay = Options.RetryDelay.TotalMilliseconds * (1 << Math.Clamp(_record.Tries++, 0, 5));
         _record.ActAt = Now + (long)(Math.Min(delay, Every) * (0.75 + (Context.Store.Random.NextDouble() / 2)));
         if (outcome == Outcome.Failed && _record.FailedRounds > 0)
         {
             // Each round reads all volumes, and one of them may fail for ever. The next due time is not put off.
             double pause = Options.RetryDelay.TotalMilliseconds * Math.Pow(4, Math.Min(_record.FailedRounds, 16));
-            _record.ActAt = Math.Max(Now, (long)Math.Min(Now + pause, Timing.After(_record.Due)));
+            _record.ActAt = Math.Max(Now, (long)Math.Min(Now + pause, NextDue));
             _record.Lead = _record.Lead == 0 ? 0 : Math.Max(_record.Lead, _record.ActAt - Now);
         }
     }
@@ -213,6 +234,11 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         else
         {
             return _record.IsPaused ? Outcome.Paused : Outcome.Ended;
+        }
+
+        if (IsHeldBack)
+        {
+            return Outcome.PassedOver;
         }
 
         Caller caller = await Submitters.FindAsync(

@@ -8,7 +8,7 @@ using Storage.Volumes;
 
 namespace Storage.Services;
 
-/// <summary>Creates, finds and removes schedules. <see cref="ScheduleRunner"/> acts on them.</summary>
+/// <summary>Creates, finds, changes and removes schedules. <see cref="ScheduleRunner"/> acts on them.</summary>
 /// <param name="services">The process's services.</param>
 public sealed class ScheduleService(ClusterServices services)
 {
@@ -37,29 +37,16 @@ public sealed class ScheduleService(ClusterServices services)
         CancellationToken cancellation
     )
     {
-        (VolumeName subject, ScheduleRecord record) = await FindSubjectAsync(request, caller, cancellation);
+        (VolumeName subject, ScheduleRecord record) = await PlanAsync(request, caller, cancellation);
         VolumeName name = subject.ParseBeside(request.Schedule);
         if (name.Tenant != subject.Tenant || name.Snapshot is not null || name.ShortName.Length > LongestName)
         {
             throw Invalid($"a schedule has a name of up to {LongestName} characters, and lies in {subject.Tenant}");
         }
 
-        await JobService.RequireLevelAsync(Context, "schedules", cancellation);
-        SetRules(record, request);
-        if (record.Schedule.Freeze)
-        {
-            await GuestFreezer.RequireAsync(Context, subject, cancellation);
-        }
-
-        await CheckZoneAsync(record.Schedule, request, caller, cancellation);
         record.Schedule.Submitter = Submitters.NameOf(Context, caller);
         record.ByOperator = Submitters.IsOperator(Context.Client.Map!, record.Schedule.Submitter);
         record.SubmitterEpoch = Submitters.EpochOf(Context, caller);
-        if (request.Target.Length > 0)
-        {
-            CreateBackupRequest backup = ScheduledBackups.RequestOf(record, subject);
-            await ((JobKind)services.BackupJob).AuthorizeAsync(backup, caller, cancellation);
-        }
 
         PoolInfo pool = await Context.Store.Directory.FindPoolAsync(name, cancellation);
         var table = new ScheduleTable(Context.Client, pool.Id);
@@ -172,6 +159,62 @@ public sealed class ScheduleService(ClusterServices services)
         return reply;
     }
 
+    /// <summary>Changes a schedule's times or rules, or pauses or resumes it. The caller needs what removing it needs,
+    /// and for times and rules also what creating it needs.</summary>
+    /// <exception cref="ServiceException">There is no such schedule, nothing is to be changed, or a value is out of
+    /// range.</exception>
+    public async Task<Schedule> UpdateAsync(
+        UpdateScheduleRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        bool changesRules = ScheduleEdits.ChangesRules(request);
+        if (!changesRules && !request.HasPaused)
+        {
+            throw Invalid("say what is to be changed, for example with --every 6h or --keep-daily 14");
+        }
+
+        return await ChangeAsync(request.Schedule, caller, request.Paused, EditAsync, cancellation);
+
+        async Task EditAsync(ScheduleRecord next, StoredSchedule there, PoolInfo pool)
+        {
+            if (changesRules)
+            {
+                CreateScheduleRequest wanted = ScheduleEdits.Apply(request, ScheduleEdits.RequestOf(there, pool.Name));
+                ScheduleEdits.TakeRules(next, (await PlanAsync(wanted, caller, cancellation)).Record);
+            }
+
+            if (request.HasPaused)
+            {
+                ScheduleEdits.SetPaused(next, request.Paused, Context.Time.GetUtcNow().ToUnixTimeMilliseconds());
+            }
+        }
+    }
+
+    /// <summary>Makes a run due within a second, unless one is under way, and does not wait for it. The caller needs
+    /// what removing the schedule and creating it need.</summary>
+    /// <exception cref="ServiceException">There is no such schedule, or its volume is in the trash.</exception>
+    public Task<Schedule> RunAsync(RunScheduleRequest request, Caller caller, CancellationToken cancellation)
+    {
+        return ChangeAsync(request.Schedule, caller, needsPauses: true, AskAsync, cancellation);
+
+        async Task AskAsync(ScheduleRecord next, StoredSchedule there, PoolInfo pool)
+        {
+            await PlanAsync(ScheduleEdits.RequestOf(there, pool.Name), caller, cancellation);
+            DateTimeOffset now = Context.Time.GetUtcNow();
+            if (there.IsAheadOf(now, Context.Schedules.Grace))
+            {
+                throw new ServiceException(ErrorCode.Conflict, Describe(there, pool).Error);
+            }
+
+            if (!ScheduleEdits.TryAskForRun(next, now.ToUnixTimeMilliseconds()))
+            {
+                caller.Warn($"a run of schedule {there.NameIn(pool.Name)} is under way, so no other was added");
+            }
+        }
+    }
+
     /// <summary>Removes a schedule; a run that has begun may still end. The caller needs to write its namespace,
     /// and to be an operator if one has created it.</summary>
     /// <exception cref="ServiceException">It has to exist, and does not.</exception>
@@ -252,6 +295,69 @@ public sealed class ScheduleService(ClusterServices services)
         else if (HaveSameTimes(next, before))
         {
             (next.Due, next.ActAt, next.Lead, next.Job) = (before.Due, before.Due, before.Lead, before.Job);
+            next.RegularDue = before.RegularDue;
+        }
+    }
+
+    // Checks a request and the caller's rights to it, and makes its record, which has no owner yet.
+    private async Task<(VolumeName Subject, ScheduleRecord Record)> PlanAsync(
+        CreateScheduleRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        (VolumeName subject, ScheduleRecord record) = await FindSubjectAsync(request, caller, cancellation);
+        await JobService.RequireLevelAsync(Context, "schedules", cancellation);
+        SetRules(record, request);
+        if (record.Schedule.Freeze)
+        {
+            await GuestFreezer.RequireAsync(Context, subject, cancellation);
+        }
+
+        await CheckZoneAsync(record.Schedule, request, caller, cancellation);
+        if (request.Target.Length > 0)
+        {
+            CreateBackupRequest backup = ScheduledBackups.RequestOf(record, subject);
+            await ((JobKind)services.BackupJob).AuthorizeAsync(backup, caller, cancellation);
+        }
+
+        return (subject, record);
+    }
+
+    // The record keeps its owner, so that the next run fences a gateway that still acts by the old one.
+    private async Task<Schedule> ChangeAsync(
+        string name,
+        Caller caller,
+        bool needsPauses,
+        Func<ScheduleRecord, StoredSchedule, PoolInfo, Task> change,
+        CancellationToken cancellation
+    )
+    {
+        while (true)
+        {
+            (PoolInfo pool, StoredSchedule? there) = await FindAsync(name, caller, Access.All, cancellation);
+            await RequireOwnerAsync(there ?? throw Missing(name), pool, caller, cancellation);
+            if (there.IsDamaged)
+            {
+                throw new ServiceException(ErrorCode.Refused, $"schedule {name}: {Describe(there, pool).Error}");
+            }
+
+            if (needsPauses)
+            {
+                const string What = "pauses and extra runs of schedules";
+                await JobService.RequireLevelAsync(Context, What, cancellation, FormatLevel.PausedSchedules);
+            }
+
+            ScheduleRecord next = there.Record.Clone();
+            await change(next, there, pool);
+            StoredSchedule wanted = StoredSchedule.Of(there.Key, next);
+            if (
+                next.Equals(there.Record)
+                || await new ScheduleTable(Context.Client, pool.Id).TryReplaceAsync(there, wanted, cancellation)
+            )
+            {
+                return Describe(wanted, pool);
+            }
         }
     }
 

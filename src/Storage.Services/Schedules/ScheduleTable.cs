@@ -147,7 +147,7 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
                 TimeKey(DueKeys, record.ActAt, schedule.Key),
                 TimeKey(LatestKeys, EndOfTime - schedule.WrittenAfter, schedule.Key),
                 .. record.MissedFrom == 0 ? [] : (string[])[TimeKey(MissedKeys, record.MissedFrom, schedule.Key)],
-                .. record is { Schedule.HasNotFrozen: true, IsPaused: false }
+                .. record is { Schedule: { HasNotFrozen: true, HasPausedSince: false }, IsPaused: false }
                     ? [TimeKey(UnfrozenKeys, 0, schedule.Key)]
                     : (string[])[],
             ],

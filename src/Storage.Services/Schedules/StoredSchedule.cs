@@ -24,6 +24,9 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
             Math.Max(Record.Due, Record.ActAt) - (Record.Lead > 0 ? Record.Lead : Record.Schedule.EverySeconds * 1000)
         );
 
+    /// <summary>A user has paused it, and has asked for no run since.</summary>
+    public bool Rests => Record is { Schedule.HasPausedSince: true, RegularDue: 0 };
+
     public static string KeyOf(VolumeName name) => $"{name.Namespace}/{name.ShortName}";
 
     /// <summary>The group of a schedule that has no volume. For a whole pool it is an empty name, and for a namespace
@@ -39,7 +42,9 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
         {
             if (
                 ScheduleRecord.Parser.ParseFrom(bytes) is { Schedule.EverySeconds: > 0 and < int.MaxValue } record
-                && ((long[])[record.Due, record.ActAt, record.MissedFrom]).All(time => time is >= 0 and < 1L << 47)
+                && ((long[])[record.Due, record.ActAt, record.MissedFrom, record.RegularDue]).All(time =>
+                    time is >= 0 and < 1L << 47
+                )
             )
             {
                 return new StoredSchedule(key, record, bytes);
@@ -101,8 +106,8 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
             || (Record.MissedFrom != 0 && Record.MissedFrom < now.ToUnixTimeMilliseconds());
         shown.NextRun = Times.Text(Record.Due);
         shown.State =
-            isMissed ? "missed"
-            : Record.IsPaused ? "paused"
+            isMissed && !Rests ? "missed"
+            : Record.IsPaused || shown.HasPausedSince ? "paused"
             : "active";
         return shown;
     }
