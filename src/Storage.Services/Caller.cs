@@ -9,6 +9,10 @@ public sealed record Caller(Principal Principal)
     /// <summary>The process itself, such as a command. OSDs and monitors judge it by its own identity.</summary>
     public static Caller Self { get; } = new(Principal.Inside);
 
+    /// <summary>The stored submitter whose work this process does, so that the jobs which it starts have the same one
+    /// on every gateway; null for a request.</summary>
+    internal string? ActsFor { get; init; }
+
     /// <summary>Takes a sentence about something that does not stop the operation; called on any thread.</summary>
     public Action<string> Warn { get; init; } = static _ => { };
 

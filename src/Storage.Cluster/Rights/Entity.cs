@@ -53,6 +53,13 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
     /// <returns>True if it is.</returns>
     public static bool IsOfProvider(string name) => name.Contains('@');
 
+    /// <summary>Whether a name is that of a node, also of one that was removed. No client can have such a name.
+    /// </summary>
+    /// <param name="name">An entity's name.</param>
+    /// <returns>True if it is.</returns>
+    public static bool IsOfNode(string name) =>
+        name.StartsWith(NodePrefix, StringComparison.Ordinal) && !IsOfProvider(name);
+
     /// <summary>What stands in the map in place of a public key or a token's secret.</summary>
     /// <param name="bytes">The secret, or the key as SubjectPublicKeyInfo.</param>
     /// <returns>SHA-256, hexadecimal.</returns>

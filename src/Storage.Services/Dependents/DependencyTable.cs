@@ -163,10 +163,15 @@ internal static class DependencyTable
                 Kept(RemoveS3User, Kind.Key, Ends, "UserStore"),
                 Kept(RemoveS3Key, Kind.Session, Ends, "SessionTokens"),
                 Found(RemoveIdentity, Kind.Schedule, Stays, ScheduleFinder.OfSubmitterAsync),
-                Kept(RemoveIdentity, Kind.Job, Ends, "Submitters"),
+                Found(RemoveIdentity, Kind.Job, Ends, JobFinder.OfSubmitterAsync),
                 Kept(RemoveIdentity, Kind.BlockTarget, Ends, "StoredTarget"),
                 Kept(RemoveIdentity, Kind.Key, Ends, "Principal"),
                 Kept(RemoveIdentity, Kind.Session, Ends, "Logins"),
+                Found(RemoveNode, Kind.Volume, Stays, NodeFinder.AttachedAsync),
+                Found(RemoveNode, Kind.Schedule, Follows, ScheduleFinder.OfNodeAsync),
+                Found(RemoveNode, Kind.Job, Follows, JobFinder.OfNodeAsync),
+                Kept(RemoveNode, Kind.BlockTarget, Follows, "StoredTarget"),
+                Kept(RemoveNode, Kind.Key, Ends, "Principal"),
             ]
     ).ToLookup(rule => rule.Change);
 

@@ -92,8 +92,8 @@ public sealed class DependentService(ServiceContext context)
         return await ChangeAsync(change, rename, caller, cancellation);
     }
 
-    /// <summary>Names the schedules that have stopped with an identity. Its withdrawal must wait for nothing, so this
-    /// comes afterwards.</summary>
+    /// <summary>Names what stops with an identity, or what refers to that of a node. It changes nothing. A withdrawal
+    /// must wait for nothing, so this may come afterwards.</summary>
     /// <returns>The sentences for the operator.</returns>
     public async Task<List<string>> ListLeftByIdentityAsync(
         string identity,
@@ -102,7 +102,8 @@ public sealed class DependentService(ServiceContext context)
     )
     {
         await context.Client.WaitForMapAsync(Epoch.None, cancellation);
-        return (await ForeseeAsync(new(ChangeKind.RemoveIdentity, identity), caller, cancellation)).Notices;
+        ChangeKind kind = Entity.IsOfNode(identity) ? ChangeKind.RemoveNode : ChangeKind.RemoveIdentity;
+        return (await ForeseeAsync(new(kind, identity), caller, cancellation)).Notices;
     }
 
     /// <summary>Has a volume removed, and names what loses it. The old name of a moved volume protects nothing.

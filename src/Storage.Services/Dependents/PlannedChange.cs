@@ -32,6 +32,9 @@ internal enum ChangeKind
     RemoveS3User,
     RemoveS3Key,
     RemoveIdentity,
+
+    /// <summary>A node leaves, or its identity is withdrawn. The subject has the identity's name.</summary>
+    RemoveNode,
 }
 
 /// <summary>What an operator accepts in order to have a change made.</summary>

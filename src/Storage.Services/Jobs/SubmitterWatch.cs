@@ -13,7 +13,7 @@ internal sealed class SubmitterWatch(StoredJob job, ClusterMap began)
     public string? FindObstacle(ClusterMap now)
     {
         string name = job.Job.Submitter;
-        if (began.Security.Entities.GetValueOrDefault(name) is not { } before)
+        if (Submitters.IsCluster(name) || began.Security.Entities.GetValueOrDefault(name) is not { } before)
         {
             return null;
         }

@@ -27,7 +27,7 @@ internal sealed class ScheduleDefects(ClusterMap map, IEnumerable<BackupTargetTa
 
         string creator = record.Schedule.Submitter;
         BackupPlace? ofTenant = null;
-        if (creator.Length > 0)
+        if (!Submitters.IsCluster(creator))
         {
             if (
                 map.Security.Entities.GetValueOrDefault(creator) is not { } identity

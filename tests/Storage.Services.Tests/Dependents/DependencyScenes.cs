@@ -36,6 +36,7 @@ internal sealed class DependencyScenes(DependencyWorld world, ChangeKind change)
     public Task PlayAsync(Kind kind, DependentFate fate) =>
         (kind, fate, change) switch
         {
+            (_, _, RemoveNode) => new NodeScenes(world).PlayAsync(kind),
             (Kind.Pool, Refuses, RestorePool) => APoolOfTheSameNameRefusesAsync(),
             (Kind.Pool, Refuses, RemoveTier) => APoolKeepsItsLastTierAsync(),
             (Kind.Tier, Ends or Follows, RemovePool or RenamePool) => ATierGoesAlongAsync(),
@@ -547,6 +548,11 @@ internal sealed class DependencyScenes(DependencyWorld world, ChangeKind change)
         {
             world.ExpectTold($"job {job.Id} cannot finish");
             return;
+        }
+
+        if (change == RemoveIdentity)
+        {
+            world.ExpectTold($"job {job.Id} was started by acme, and fails");
         }
 
         await (change == RemoveIdentity ? world.NewTenantAsync() : world.Jobs.CreateAsync(Vm, 2));

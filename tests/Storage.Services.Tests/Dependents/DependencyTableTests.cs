@@ -37,6 +37,7 @@ public sealed partial class DependencyTableTests
         RemoveS3User       .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   R   .   E   .   .
         RemoveS3Key        .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   .   E   .
         RemoveIdentity     .   .   .   .   .   .   .   .   .   S   E   E   .   .   .   .   .   E   E   .
+        RemoveNode         .   .   .   S   .   .   .   .   .   F   F   F   .   .   .   .   .   E   .   .
         """;
 
     // Each method of the APIs whose name says that it removes, renames, moves or restores, with its row. Those without
@@ -67,6 +68,7 @@ public sealed partial class DependencyTableTests
         ["RemoveS3Key"] = RemoveS3Key,
         ["AuthRemove"] = RemoveIdentity,
         ["LoginProviderRemove"] = RemoveIdentity,
+        ["NodeDrain"] = RemoveNode,
         ["PoolTrashPurge"] = null, // its dependents were dealt with when the pool was removed
         ["RemoveGroupVolumes"] = null,
         ["RemoveBackups"] = null,
@@ -81,7 +83,6 @@ public sealed partial class DependencyTableTests
         ["BlocklistRemove"] = null,
         ["GatewayRemove"] = null,
         ["MonRemove"] = null,
-        ["NodeDrain"] = null,
         ["OsdMove"] = null,
         ["OsdPurge"] = null,
     };
@@ -191,7 +192,9 @@ public sealed partial class DependencyTableTests
             await world.BackUpAsync();
             await world.RemoveAsync(Vm, now: false);
             await MakeAsync(PurgeVolume, RestoreBackup, DestroyVolume, RemoveBackupTarget, RemoveS3Key, RemoveS3User);
+            await world.AddNodeAsync();
             await MakeAsync(
+                RemoveNode,
                 RemoveIdentity,
                 RemoveNamespace,
                 CreateNamespace,

@@ -152,6 +152,7 @@ internal sealed class DependencyWorld : IDisposable
                     default
                 ),
                 ChangeKind.RemoveIdentity => RemoveIdentityAsync("acme"),
+                ChangeKind.RemoveNode => RemoveIdentityAsync("node.n2"),
                 _ => throw new InvalidOperationException($"say here how {change} is made"),
             }
         );
@@ -298,6 +299,21 @@ internal sealed class DependencyWorld : IDisposable
         };
         await AdminAsync("AuthCreate", request);
         return new Caller(new Principal(name, Entity.FingerprintOf(s_key), Since: Monitor.Map.Epoch));
+    }
+
+    /// <summary>Lets a machine with a new key join as <c>n2</c>, and returns its root.</summary>
+    public async Task<Caller> AddNodeAsync()
+    {
+        byte[] key = NewKey();
+        var request = new Admin.AuthCreateRequest
+        {
+            Name = "node.n2",
+            Allow = { "node" },
+            Addresses = { "127.0.0.2" },
+            PublicKey = ByteString.CopyFrom(key),
+        };
+        await AdminAsync("AuthCreate", request);
+        return new Caller(new Principal(request.Name, Entity.FingerprintOf(key), EntityRole.Node));
     }
 
     public async Task NewTenantAsync(string name = "acme") =>

@@ -20,6 +20,27 @@ internal static class JobFinder
     public static Task OfTargetAsync(Inquiry inquiry) =>
         AddActiveAsync(inquiry, job => TargetOf(job) == inquiry.Change.Name, DependentFate.Refuses, IsUnfinished);
 
+    /// <summary>Finds the unfinished jobs that run with the rights of an identity.</summary>
+    public static Task OfSubmitterAsync(Inquiry inquiry) =>
+        AddActiveAsync(
+            inquiry,
+            job => job.Job.Submitter == inquiry.Change.Name,
+            DependentFate.Ends,
+            _ => $"was started by {inquiry.Change.Name}, and fails"
+        );
+
+    /// <summary>Finds the unfinished jobs that were started on a node.</summary>
+    public static Task OfNodeAsync(Inquiry inquiry) =>
+        AddActiveAsync(
+            inquiry,
+            job => job.Job.Submitter == inquiry.Change.Name,
+            DependentFate.Follows,
+            job =>
+                job.Record.IsPinned
+                    ? "ends with the command that runs it, because only that has its secrets"
+                    : NodeFinder.GoesOn(inquiry)
+        );
+
     /// <summary>Finds the jobs of a namespace. Those that have ended name its tenant's volumes, so they go with it.
     /// </summary>
     public static Task InNamespaceAsync(Inquiry inquiry) =>

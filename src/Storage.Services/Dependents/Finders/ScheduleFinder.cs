@@ -214,6 +214,16 @@ internal static class ScheduleFinder
             $"was made by {inquiry.Change.Name}, and fails until somebody else runs 'storage schedule create --replace'"
         );
 
+    /// <summary>Finds the schedules that were made on a node.</summary>
+    public static Task OfNodeAsync(Inquiry inquiry) =>
+        NameAsync(
+            inquiry,
+            inquiry.VolumePools,
+            record => record.Schedule.Submitter == inquiry.Change.Name,
+            DependentFate.Follows,
+            NodeFinder.GoesOn(inquiry)
+        );
+
     /// <summary>The names of a group's schedules.</summary>
     public static async Task<List<VolumeName>> NameOfGroupAsync(Inquiry inquiry, PoolInfo pool, VolumeName group) =>
         [
