@@ -255,6 +255,10 @@ public static class FormatLevel
     /// <summary>The map may say <c>osd_memory_target auto</c>, which older daemons could not read.</summary>
     public const byte AutoMemory = NamedLosses;
 
+    /// <summary>Monitors keep the weights of a host that is drained, and the last known disks of OSDs. Older ones
+    /// would leave both stale.</summary>
+    public const byte NodeRecords = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

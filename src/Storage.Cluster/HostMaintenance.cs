@@ -11,11 +11,11 @@ namespace Storage.Cluster;
 /// </summary>
 public static class HostMaintenance
 {
-    private const string Section = "maintenance/";
+    internal const string Section = "maintenance/";
     private const string Hosts = Section + "host/";
     private const string Pools = Section + "pool/";
 
-    /// <summary>Whether an entry of the settings is such a mark.</summary>
+    /// <summary>Whether an entry of the settings is such a mark, or that of a <see cref="HostDrain"/>.</summary>
     public static bool IsKey(string key) => key.StartsWith(Section, StringComparison.Ordinal);
 
     /// <summary>The name of a host's entry.</summary>
@@ -40,6 +40,6 @@ public static class HostMaintenance
         where entry.Key.StartsWith(Pools, StringComparison.Ordinal)
         select (NumberIn(entry.Key[Pools.Length..]), (int)NumberIn(entry.Value));
 
-    private static long NumberIn(string text) =>
+    internal static long NumberIn(string text) =>
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;
 }

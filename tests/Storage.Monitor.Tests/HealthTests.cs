@@ -106,6 +106,7 @@ public sealed class HealthTests
             { "TIER_DRAIN_STALLED", "a flag stops all moves: run 'storage osd unset norebalance'" },
             { "TIER_MOVES_PAUSED", "pool 'p' moves no objects" },
             { "POOL_UNPROTECTED", "pool 'p' has a storage class" },
+            { "HOST_DRAINING", "host host1: since" },
             { "HOST_MAINTENANCE", "host host1: since" },
             { "DISK_KEY_MISSING", "osd.1 is lost when its node reboots" },
             { "DISK_KEY_NOT_EXPORTED", "1 osd would be lost with them" },
@@ -383,6 +384,18 @@ public sealed class HealthTests
                 Crash[] crashes = [new() { Life = 1 }, new() { Life = 2 }, new() { Life = 3 }];
                 _core.Admin("CrashReport", new CrashReportRequest { Daemon = "osd.1", Crashes = { crashes } });
                 _quorum = _quorum with { UnixMilliseconds = _core.Unix };
+                break;
+            case "HOST_DRAINING":
+                _core.Change(draft => draft.SetConfiguration(HostDrain.KeyOf("host1"), "1"));
+                _core.Admin(
+                    "OsdReweight",
+                    new OsdReweightRequest
+                    {
+                        Osd = 1,
+                        CrushWeight = true,
+                        Confirmed = true,
+                    }
+                );
                 break;
             case "HOST_MAINTENANCE":
                 _core.Admin("MaintenanceEnter", new MaintenanceEnterRequest { Name = "host1", LetClientsWait = true });

@@ -28,10 +28,10 @@ internal static class OsdMaintenance
 
     public static Verb Identify()
     {
-        var osd = new Argument<string>("OSD") { Description = "An OSD that is up, as 3 or osd.3." };
+        var osd = new Argument<string>("OSD") { Description = "The OSD, as 3 or osd.3." };
         return new Verb(
             "identify",
-            "Names an OSD's disk, and reads it in a rhythm for a minute so that its activity light blinks.",
+            "Names an OSD's disk, also a dead one. If the OSD runs, the disk's activity light blinks for a minute.",
             "storage osd identify 3"
         )
         {

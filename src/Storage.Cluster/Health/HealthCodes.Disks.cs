@@ -54,6 +54,15 @@ public static partial class HealthCodes
             "When the work is done, run `storage node maintenance exit HOST`. If the host stays away, add `--now`."
         );
 
+    public static HealthCode HostDraining { get; } =
+        s_disks.Warning(
+            "HOST_DRAINING",
+            "The [removal of a host](../operate/nodes.md#removing-a-node) has begun and has not ended, so its disks "
+                + "take no data.",
+            "If the command no longer runs, finish it with `storage node rm HOST`. To keep the host, run "
+                + "`storage node rm HOST --cancel`."
+        );
+
     public static HealthCode DiskKeyNotExported { get; } =
         s_disks.Warning(
             "DISK_KEY_NOT_EXPORTED",

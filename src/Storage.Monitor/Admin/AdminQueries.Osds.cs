@@ -129,6 +129,11 @@ internal sealed partial class AdminQueries
                 Devices = { OsdDiskReplies.DevicesOf(leader.Statistics, osd.Id, clock()) },
                 Sickness = OsdDiskReplies.SicknessOf(leader.Statistics.Sick.Find(osd.Id)),
             };
+            if (report is null && !osd.IsUp && leader.KnownDisks.Find(osd) is { } known)
+            {
+                entry.MergeFrom(known);
+            }
+
             foreach ((string type, string name) in leader.Domains.LocationOf(osd.Id))
             {
                 entry.Location[type] = name;

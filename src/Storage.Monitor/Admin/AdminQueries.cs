@@ -94,6 +94,7 @@ internal sealed partial class AdminQueries(
         reply.Quorum.Monitors.Add(view.Monitors);
         reply.Quorum.InQuorum.Add(view.InQuorum);
         reply.Flags.Add(FlagNames.Of(map.Flags));
+        reply.Drains.Add(Maintenance.HostDrains.Describe(map, views));
         reply.Maintenance.Add(
             from entry in HostMaintenance.HostsOf(map)
             select new HostInMaintenance { Name = entry.Host, SinceUnixMs = entry.SinceUnixMilliseconds }

@@ -119,6 +119,8 @@ public sealed partial class MapLeader
         JudgeFull(map, now);
         PurgeSnapshots(map, now);
         _drains.Tick(map, now);
+        Maintenance.HostDrains.Tick(this, map);
+        KnownDisks.Tick(map, now);
         SpreadSplitPools(map, now);
         Statistics.Expire(map);
         JudgeQuotas(map, now);

@@ -45,7 +45,11 @@ public sealed partial class MapLeader
         Trash = new Pools.TrashPurger(this, name);
         Mutes = new Status.MuteWatch(this, state, name);
         Balancer = new Balancing.AutomaticBalancer(this);
+        KnownDisks = new Disks.KnownDisks(this, state);
     }
+
+    /// <summary>The disks that OSDs had when they last reported.</summary>
+    internal Disks.KnownDisks KnownDisks { get; }
 
     /// <summary>Evens out PGs and primaries.</summary>
     internal Balancing.AutomaticBalancer Balancer { get; }

@@ -46,7 +46,7 @@ internal sealed class MaintenanceForecast
     }
 
     /// <summary>A refusal that names the harm, and the choices that the operator has.</summary>
-    public string Explain(string harm, MapDraft draft)
+    public string Explain(string harm, MapDraft draft, Principal? asker)
     {
         OsdId[] osds = [.. _own.Osds.Where(osd => osd.IsIn).Select(osd => osd.Id)];
         string numbers = string.Join(' ', osds.Select(osd => osd.Value));
@@ -55,12 +55,16 @@ internal sealed class MaintenanceForecast
             isOnlyData
             && osds.Length > 0
             && PlacementRoom.Judge(draft, draft.Crush, osd => _stoppedOsds.Contains(osd.Id) ? 0 : osd.Weight) is null;
+
+        // A node without a monitor may change no pool.
+        bool mayLower = asker?.RightsIn(_map)?.Cluster is null or Access.All;
+        string lower = mayLower ? "Add --lower-min-size" : "On a node that has a monitor, add --lower-min-size";
         string?[] choices =
         [
             _others.Length > 0 ? $"End the maintenance of {CauseText.Join(_others)} first." : null,
             _views.Any(view => !view.Is("clean")) ? "Wait until all PGs are clean; see 'storage health'." : null,
             FindHarm(Lowerable) is null
-                ? "Add --lower-min-size: writes go on without a spare shard, so one more failure can lose them."
+                ? $"{lower}: writes go on without a spare shard, so one more failure can lose them."
                 : null,
             canMove
                 ? $"Move its data away first: run 'storage osd out {numbers}', wait until all PGs are clean, and run "

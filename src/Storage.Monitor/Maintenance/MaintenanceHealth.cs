@@ -3,7 +3,7 @@ using Storage.Monitor.Status;
 
 namespace Storage.Monitor.Maintenance;
 
-/// <summary>Keeps a host's maintenance from being forgotten.</summary>
+/// <summary>Keeps a host's maintenance or drain from being forgotten.</summary>
 internal static class MaintenanceHealth
 {
     /// <summary>Begins the id of the cause that a host's maintenance is.</summary>
@@ -27,6 +27,7 @@ internal static class MaintenanceHealth
             [.. hosts.Select(one => $"host {one.Host}: since {CauseText.Time(one.Since, unixMilliseconds)}")],
             NextStep("HOST")
         );
+        HostDrains.Judge(findings, map, unixMilliseconds);
     }
 
     public static string NextStep(string host) =>

@@ -15,14 +15,18 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
     public void AddTo(AdminVerbs verbs)
     {
         verbs.Change<MaintenanceEnterRequest>("MaintenanceEnter", (request, reply) =>
-            Change(reply, draft => Enter(draft, request))
-        );
+        {
+            Principal? asker = leader.Origin?.Caller?.Principal;
+            Change(reply, draft => Enter(draft, request, asker));
+        });
         verbs.Change<MaintenanceExitRequest>("MaintenanceExit", (request, reply) =>
             Change(reply, draft => Exit(draft, request))
         );
-        verbs.Change<NodeDrainRequest>("NodeDrain", (request, reply) =>
-            Change(reply, draft => Drain(draft, request.Name))
-        );
+        verbs.Change<NodeDrainRequest>("NodeDrain", (request, reply) => Change(reply, draft =>
+            {
+                RequireHost(draft.Base, request.Name);
+                return HostDrains.Change(draft, request);
+            }));
         verbs.Order<ShutdownBeginRequest>("ShutdownBegin", (_, reply) =>
         {
             leader.ShutsDownUntil = clock() + TimeSpan.FromMinutes(2);
@@ -41,52 +45,6 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
                 $"there is no host '{host}'; 'storage node ls' lists them"
             );
         }
-    }
-
-    private static (Verdict, string) Drain(MapDraft draft, string host)
-    {
-        RequireHost(draft.Base, host);
-        OsdId[] osds =
-        [
-            .. HostDaemons
-                .Of(draft.Base, host)
-                .Osds.Select(osd => osd.Id)
-                .Where(osd => draft.Crush.GetDeviceWeight(osd.Value) > 0),
-        ];
-        if (osds.Length == 0)
-        {
-            return (Verdict.NoChange, "");
-        }
-
-        Crush.CrushMap next = osds.Aggregate(draft.Crush, (crush, osd) =>
-            crush.WithReweightedItem(CrushPlan.NameOf(osd), 0)
-        );
-        if (PlacementRoom.Judge(draft, next) is { } cost)
-        {
-            throw new RefusedException(RefusalReason.NotAllowedNow, $"without {host}, {cost}. Add a host first");
-        }
-
-        foreach (PoolInfo removed in draft.Pools.Where(pool => pool.Trash is not null))
-        {
-            if (PlacementRoom.Judge(draft, next, pools: [removed]) is { } loss)
-            {
-                throw new RefusedException(
-                    RefusalReason.NotAllowedNow,
-                    $"without {host}, the removed {loss}. Add a host first, or run 'storage pool trash purge "
-                        + $"{removed.OwnerId}'"
-                );
-            }
-        }
-
-        IEnumerable<string> weights = osds.Select(osd =>
-            string.Create(
-                CultureInfo.InvariantCulture,
-                $"{osd} {draft.Crush.GetDeviceWeight(osd.Value) / (double)Crush.CrushMap.WeightOne:0.#####}"
-            )
-        );
-        string text = $"{host} is being drained; the CRUSH weights were {string.Join(", ", weights)}";
-        draft.SetCrush(next);
-        return (Verdict.Drafted, text);
     }
 
     // These changes are judged by the committed map and its reports, so an epoch has only one of them.
@@ -118,7 +76,7 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
         [.. leader.Statistics.Views(map.WithoutTrash, clock(), leader.Policy.StaleAfter)];
 
     // A host that is in maintenance already is judged again, since its daemons may run and be about to stop.
-    private (Verdict, string) Enter(MapDraft draft, MaintenanceEnterRequest request)
+    private (Verdict, string) Enter(MapDraft draft, MaintenanceEnterRequest request, Principal? asker)
     {
         (ClusterMap map, string host) = (draft.Base, request.Name);
         if (map.Level < FormatLevel.Maintenance)
@@ -134,7 +92,7 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
         PoolInfo[] lowered = request.LowerMinSize ? forecast.Lowerable : [];
         if (!request.LetClientsWait && forecast.FindHarm(lowered) is { } harm)
         {
-            throw new RefusedException(RefusalReason.NotAllowedNow, forecast.Explain(harm, draft));
+            throw new RefusedException(RefusalReason.NotAllowedNow, forecast.Explain(harm, draft, asker));
         }
 
         bool isNew = draft.GetConfiguration(HostMaintenance.KeyOf(host)) is null;

@@ -44,15 +44,45 @@ internal sealed class OsdOrderVerbs(MonitorContext context, OsdRequests requests
                 ? one
                 : throw new RefusedException(RefusalReason.InvalidRequest, "name one OSD")
         );
-        requests.Order(osd, default, PgCommand.Identify, Seconds, (refusal, device) => reply(
-                refusal,
-                new OsdIdsReply
-                {
-                    Epoch = context.State.Epoch.Value,
-                    Changed = { osd.Value },
-                    Message = $"{osd} is {device}; its activity light blinks once a second for a minute",
-                }
-            ));
+        requests.Order(osd, default, PgCommand.Identify, Seconds, (refusal, device) =>
+        {
+            var result = new OsdIdsReply { Epoch = context.State.Epoch.Value };
+            if (
+                context.Map!.FindOsd(osd) is { } silent
+                && (refusal.Reason == RefusalReason.Unavailable || (refusal != Refusal.None && !silent.IsUp))
+            )
+            {
+                (refusal, result.Message) = IdentifySilent(context.Leader, silent);
+            }
+            else
+            {
+                result.Changed.Add(osd.Value);
+                result.Message = $"{osd} is {device}; its activity light blinks once a second for a minute";
+            }
+
+            reply(refusal, result);
+        });
+    }
+
+    /// <summary>Names the disk of an OSD that cannot be asked.</summary>
+    internal static (Refusal Refusal, string Text) IdentifySilent(Core.MapLeader leader, Cluster.OsdInfo osd)
+    {
+        string state = $"{osd.Id} {(osd.IsUp ? "does not answer" : "is down")}",
+            host = leader.Domains.HostOf(osd.Id) ?? "its host";
+        return leader.KnownDisks.Describe(osd) is { } disk
+            ? (
+                Refusal.None,
+                $"{state}, so its light cannot blink. Its disk in {host} was last known as {disk}. A device's name can "
+                    + "change at a boot, so go by the serial number"
+            )
+            : (
+                new Refusal(
+                    RefusalReason.NotAllowedNow,
+                    $"{state}, and the monitors have no record of its disk. Run 'storage disk ls' on {host}, which "
+                        + "names the disks that can still be read"
+                ),
+                ""
+            );
     }
 
     private void ListSlowOperations(SlowOpsRequest request, AdminReplyTo reply)

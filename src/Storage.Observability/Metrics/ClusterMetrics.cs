@@ -28,6 +28,12 @@ public static class ClusterMetrics
                 .Add(host.SinceUnixMs / 1000.0, ("osd_host", host.Name));
         }
 
+        foreach (HostInDrain host in status.Drains)
+        {
+            page.Gauge("storage_host_drain_timestamp_seconds", "Since when a host is drained for its removal")
+                .Add(host.SinceUnixMs / 1000.0, ("osd_host", host.Name));
+        }
+
         page.Gauge("storage_volumes_protection_lapsed", "Volumes that have lost a schedule or mirror, unless muted")
             .Add((long)(cluster.Check(HealthCodes.ProtectionLapsed)?.Count ?? 0));
         page.Gauge("storage_daemons_crashing", "Daemons with three or more crashes within a day, unless muted")

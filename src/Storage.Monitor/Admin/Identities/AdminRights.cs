@@ -123,7 +123,8 @@ internal static class AdminRights
         };
         return isAllowed
             ? null
-            : $"{who.Name} may not call {method}: it has '{rights}' (storage auth caps changes that)";
+            : $"{who.Name} may not call {method}: it has '{rights}' (storage auth caps changes that)"
+                + (rights.IsNode && !operates ? ". Run the command on a node that has a monitor" : "");
 
         // A key that is being replaced may have been stolen.
         bool IsNewestOf(string name) =>
