@@ -97,6 +97,7 @@ public sealed class NodeDaemons(string folder, Action<string> report)
     /// <summary>Gives a node its gateways, and all its daemons its address for their next start.</summary>
     internal void Settle(NodeFile node)
     {
+        SystemdUnit.DisableStrays(Cluster);
         foreach (
             (string role, int offset) in ((string, int)[])[("nbd", PortLayout.NbdOffset), ("s3", PortLayout.S3Offset)]
         )
@@ -136,7 +137,8 @@ public sealed class NodeDaemons(string folder, Action<string> report)
         {
             report(
                 $"this machine does not have the address {node.Bind}, so its daemons wait for it. If the address has "
-                    + "changed, run 'storage join --address NEW'"
+                    + "changed, run 'storage join --address NEW'. "
+                    + NodeNetwork.ReaddressAdvice
             );
         }
 

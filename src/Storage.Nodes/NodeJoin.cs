@@ -18,6 +18,10 @@ public sealed class NodeJoin(NodeRequest request, Action<string> report)
 
     private readonly NodeDaemons _daemons = new(request.Folder, report);
 
+    /// <summary>Is called before the daemons are stopped for a new address, and may call that off by throwing.
+    /// </summary>
+    public Func<Task> BeforeStop { get; init; } = static () => Task.CompletedTask;
+
     /// <summary>Makes this machine a node, and returns what it has noted about itself. It can be repeated; if the
     /// addresses have changed since, it stops the node's daemons first.</summary>
     public async Task<NodeFile> RunAsync(JoinToken? token, bool withoutMonitor, CancellationToken cancellation)
@@ -30,6 +34,7 @@ public sealed class NodeJoin(NodeRequest request, Action<string> report)
             before is not { HasJoined: true } || (before.Address, before.Bind) != (node.Address, node.Bind);
         if (before is not null && isNewPlace)
         {
+            await (before.HasJoined ? BeforeStop() : Task.CompletedTask);
             await _daemons.StopAsync(cancellation);
         }
 

@@ -13,6 +13,10 @@ namespace Storage.Nodes;
 /// <summary>A node's addresses and ports, tried before daemons depend on them.</summary>
 public static class NodeNetwork
 {
+    /// <summary>What to do when too many monitors have moved for a join.</summary>
+    internal const string ReaddressAdvice =
+        "If the other nodes have moved too, run 'storage cluster readdress NODE=ADDRESS...' on each";
+
     private static readonly int[] s_offsets =
     [
         0,
@@ -21,6 +25,42 @@ public static class NodeNetwork
         PortLayout.S3Offset,
         PortLayout.NbdOffset,
     ];
+
+    /// <summary>What to add to a failure's message if the monitors are silent on a node that has lost its address.
+    /// </summary>
+    /// <param name="failure">The failure.</param>
+    /// <param name="folder">The command's folder; null if it has found none.</param>
+    /// <returns>Sentences with their separator, or nothing.</returns>
+    public static string NameLostAddress(Exception failure, string? folder) =>
+        failure
+            is Grpc.Core.RpcException
+                {
+                    StatusCode: Grpc.Core.StatusCode.Unavailable or Grpc.Core.StatusCode.DeadlineExceeded
+                }
+                or TimeoutException
+        && folder is not null
+        && NodeFile.TryRead(folder) is { } node
+        && ListenAddresses.IsMissing(node.Bind)
+            ? $"\nThis machine no longer has the address {node.Bind} of node {node.Name}. Give it back, or run 'storage "
+                + $"join --address NEW'. {ReaddressAdvice}."
+            : "";
+
+    /// <summary>Tries the way to all daemons, and asks what the OSDs have found in the second network. Only they know
+    /// each other's addresses there.</summary>
+    /// <returns>One line for each problem.</returns>
+    public static async Task<string[]> CheckAsync(AdminClient admin, CancellationToken cancellation)
+    {
+        string[] unreached = await TryOutwardAsync(admin, cancellation);
+        HealthReply health = await admin.HealthAsync(new() { Detail = true }, cancellationToken: cancellation);
+        return [.. unreached, .. OfSecondNetwork(health)];
+    }
+
+    /// <summary>The lines of health about the second network, also if they are muted.</summary>
+    internal static IEnumerable<string> OfSecondNetwork(HealthReply health) =>
+        from check in health.Checks
+        where check.Code == HealthCodes.ClusterNetworkDown.Name
+        from line in check.Detail.Prepend(check.Summary)
+        select line;
 
     /// <summary>The IP address for what an operator wrote. A DNS name is looked up once: storage must not depend on a
     /// name server that may be stored on it.</summary>

@@ -52,6 +52,31 @@ internal sealed class OutagePrompt(Invocation run)
         await AnnounceAsync(await Check.OfStopAsync(running, host, cancellation), cancellation);
     }
 
+    /// <summary>Finds out whom the stop of a host's daemons would stop.</summary>
+    /// <param name="host">The host.</param>
+    /// <param name="onlyGateways">Its OSDs and its monitor will not be needed by then.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task<Outage> OfHostAsync(string host, bool onlyGateways, CancellationToken cancellation)
+    {
+        Cluster.HostDaemons daemons = await NodeSurvey.FindDaemonsAsync(run.Admin, host, cancellation);
+        return await Check.OfStopAsync(
+            onlyGateways ? daemons with { Osds = [], Monitors = [] } : daemons,
+            cancellation
+        );
+    }
+
+    /// <summary>Returns when a change may be made whose effect is certain.</summary>
+    /// <param name="effect">As in <see cref="Outage.Effects"/>.</param>
+    /// <param name="further">What else was found.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="OperatorException">The operator has said no.</exception>
+    public Task AnnounceAsync(string effect, Outage further, CancellationToken cancellation) =>
+        AnnounceAsync(further with { Effects = [effect, .. further.Effects] }, cancellation);
+
+    /// <summary>The same if nothing else was looked for.</summary>
+    public Task AnnounceAsync(string effect, CancellationToken cancellation) =>
+        AnnounceAsync(effect, Outage.None, cancellation);
+
     /// <summary>Warns of what the command has not warned of yet, and asks.</summary>
     /// <exception cref="OperatorException">The operator has said no.</exception>
     public async Task AnnounceAsync(Outage outage, CancellationToken cancellation)

@@ -249,9 +249,28 @@ internal static class LocalCommands
 
     private static Verb Down() =>
         new Verb("down", "Stops a local cluster; its data stays.", "storage cluster down --data /tmp/c1").Does(
-            // The folder is found first, so that this machine's node is never stopped unless it is named.
-            (run, cancellation) =>
-                LocalShutdown.RunAsync(ClusterFile.FindFolder(run.Data), line => run.Out.WriteLine(line), cancellation)
+            async (run, cancellation) =>
+            {
+                // The folder is found first, so that this machine's node is never stopped unless it is named.
+                string folder = ClusterFile.FindFolder(run.Data);
+
+                // Scripts also stop clusters that are broken, and shall not wait for those to answer.
+                if (
+                    OutagePrompt.HasPerson()
+                    && !run.IsConfirmed
+                    && ClusterFile.TryRead(folder) is { } cluster
+                    && new DaemonControl(cluster).List().Any(daemon => daemon.Running)
+                )
+                {
+                    run.Cluster = cluster;
+                    await run.Outages.AnnounceAsync(
+                        await run.Outages.Check.OfShutdownAsync(cancellation),
+                        cancellation
+                    );
+                }
+
+                await LocalShutdown.RunAsync(folder, line => run.Out.WriteLine(line), cancellation);
+            }
         );
 
     // People also ask for the addresses of a cluster that is down.

@@ -4,6 +4,7 @@ using Storage.Cli.Commands;
 using Storage.Nodes.Maintenance;
 using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
+using Storage.Services;
 using static Storage.Cli.Nodes.NodeOptions;
 
 namespace Storage.Cli.Nodes;
@@ -20,29 +21,26 @@ internal static class MaintenanceCommands
     public static Command Maintenance() =>
         StorageCommand.Group("maintenance", "Takes a node out of service for a while.", Enter(), Exit());
 
-    public static Verb Remove() =>
-        new Verb(
+    public static Verb Remove()
+    {
+        var cancel = new Option<bool>("--cancel")
+        {
+            Description = "Keep a node whose removal has begun: its OSDs get their weights and their data back.",
+        };
+        return new Verb(
             "rm",
             "Moves a node's data to the others, stops its daemons, and takes it out of the cluster. It may be dead.",
-            "storage node rm host3"
+            "storage node rm host3",
+            "storage node rm host3 --cancel"
         )
         {
             s_host,
             s_guests,
+            cancel,
         }.Does(
-            async (run, cancellation) =>
-            {
-                string host = run.Get(s_host);
-                await MovePreview.ShowAsync(run, $"drain host {host}", cancellation);
-                using AdminClient admin = run.Cluster.ConnectAdmin();
-                await new NodeRemoval(run.Cluster, admin, Report, cancellation).RunAsync(host, GuestsOf(run));
-                run.Print(
-                    new RemovedNode { Node = host },
-                    $"{host} has left the cluster. Its disks are not erased. To use the machine again, run 'storage "
-                        + $"node stop' there, and empty {NodeFile.DefaultFolder}"
-                );
-            }
+            (run, cancellation) => run.Get(cancel) ? CancelAsync(run, cancellation) : RemoveAsync(run, cancellation)
         );
+    }
 
     public static Verb Shutdown() =>
         new Verb(
@@ -59,6 +57,13 @@ internal static class MaintenanceCommands
                     run.Cluster,
                     run.Admin,
                     GuestsOf(run),
+                    async () =>
+                        await run.Outages.AnnounceAsync(
+                            "all daemons of all nodes would stop, so no volume, share or bucket is served until they "
+                                + "start again",
+                            run.Get(s_guests) ? await run.Outages.Check.OfShutdownAsync(cancellation) : Outage.None,
+                            cancellation
+                        ),
                     Report,
                     cancellation
                 );
@@ -109,6 +114,41 @@ internal static class MaintenanceCommands
 
     private static GuestCheck GuestsOf(Invocation run) => new(run.Outages.Check, run.Get(s_guests));
 
+    private static async Task RemoveAsync(Invocation run, CancellationToken cancellation)
+    {
+        string host = run.Get(s_host);
+        await MovePreview.ShowAsync(run, $"drain host {host}", cancellation);
+
+        // One question covers all steps, so their requests do not pass the prompt.
+        using AdminClient admin = run.Cluster.ConnectAdmin();
+        var removal = new NodeRemoval(run.Cluster, admin, Report, cancellation);
+        string plan = await removal.PlanAsync(host, GuestsOf(run));
+        List<string> dependents = await run.CallAsync(
+            (services, caller) =>
+                services.Dependents.ListLeftByIdentityAsync(Cluster.Entity.NodePrefix + host, caller, cancellation),
+            cancellation
+        );
+        dependents.ForEach(ServiceCalls.Warn);
+        await run.Outages.AnnounceAsync(
+            plan,
+            await run.Outages.OfHostAsync(host, onlyGateways: true, cancellation),
+            cancellation
+        );
+        await removal.RunAsync(host, GuestsOf(run));
+        run.Print(
+            new RemovedNode { Node = host },
+            $"{host} has left the cluster. Its disks are not erased. To use the machine again, run 'storage "
+                + $"node stop' there, and empty {NodeFile.DefaultFolder}"
+        );
+    }
+
+    private static async Task CancelAsync(Invocation run, CancellationToken cancellation)
+    {
+        var request = new NodeDrainRequest { Name = run.Get(s_host), Cancel = true };
+        ChangeReply reply = await run.Admin.NodeDrainAsync(request, cancellationToken: cancellation);
+        run.Print(reply, reply.Message);
+    }
+
     private static Verb Enter()
     {
         var lower = new Option<bool>("--lower-min-size")
@@ -138,6 +178,14 @@ internal static class MaintenanceCommands
                     LowerMinSize = run.Get(lower),
                     LetClientsWait = run.Get(wait),
                 };
+
+                // Without these options, whatever would stop clients is refused.
+                if (request.LetClientsWait || run.Get(s_guests))
+                {
+                    Outage outage = await run.Outages.OfHostAsync(request.Name, !request.LetClientsWait, cancellation);
+                    await run.Outages.AnnounceAsync(outage, cancellation);
+                }
+
                 ChangeReply reply = await new NodeMaintenance(run.Cluster, run.Admin, Report, cancellation).EnterAsync(
                     request,
                     GuestsOf(run)

@@ -100,11 +100,15 @@ internal static class NodeCommands
                 async (run, cancellation) =>
                 {
                     NodeRequest request = Read(run);
-                    NodeFile node = await new NodeJoin(request, Report).RunAsync(
-                        ReadToken(run.Get(token)),
-                        run.Get(without),
-                        cancellation
-                    );
+                    var join = new NodeJoin(request, Report)
+                    {
+                        BeforeStop = () =>
+                        {
+                            run.Cluster = ClusterFile.Find(request.Folder);
+                            return run.Outages.BeforeStopAsync(null, cancellation);
+                        },
+                    };
+                    NodeFile node = await join.RunAsync(ReadToken(run.Get(token)), run.Get(without), cancellation);
                     OfferDisks();
                     await OsdActivation.TellOfDisksAsync(ClusterFile.Find(request.Folder), Report, cancellation);
                     run.Print(
@@ -232,12 +236,12 @@ internal static class NodeCommands
             SmartCommand.Create(),
             new Verb(
                 "check",
-                "Tries the way from here to every monitor and OSD; exit code 1 if one fails.",
+                "Tries the way from here to every monitor and OSD, and the second network; exit code 1 if one fails.",
                 "storage node check"
             ).Does(
                 async (run, cancellation) =>
                 {
-                    string[] problems = await NodeNetwork.TryOutwardAsync(run.Admin, cancellation);
+                    string[] problems = await NodeNetwork.CheckAsync(run.Admin, cancellation);
                     run.PrintStrings(
                         problems,
                         problems.Length > 0

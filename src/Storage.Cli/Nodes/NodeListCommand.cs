@@ -49,7 +49,7 @@ internal static class NodeListCommand
                 node.Name,
                 node.Address,
                 node.Daemons.Count,
-                node.MaintenanceSinceUnixMs is null ? ListOf(node.Down) : "in maintenance",
+                StateOf(node),
                 Amount.Bytes(node.UsedBytes),
                 Amount.Bytes(node.TotalBytes),
                 node.DatabaseRoomBytes is { } room ? Amount.Bytes(room) : "-",
@@ -59,6 +59,16 @@ internal static class NodeListCommand
         }
 
         return table;
+    }
+
+    private static string StateOf(ListedNode node)
+    {
+        IEnumerable<string> words = node.MaintenanceSinceUnixMs is null ? node.Down : ["in maintenance"];
+        return ListOf(
+            node.DrainingSinceUnixMs is null ? words
+            : node.PgsToDrain == 0 ? words.Prepend("drained for removal")
+            : words.Prepend($"draining ({node.PgsToDrain} pgs left)")
+        );
     }
 
     private static string ListOf(IEnumerable<string> words) => string.Join(", ", words.DefaultIfEmpty("-"));

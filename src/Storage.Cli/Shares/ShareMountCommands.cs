@@ -74,6 +74,14 @@ internal static class ShareMountCommands
         }.Does(
             async (run, cancellation) =>
             {
+                if (run.Get(force))
+                {
+                    await run.Outages.AnnounceAsync(
+                        $"programs that still use {run.Get(what)} would get errors, and lose what is not written yet",
+                        cancellation
+                    );
+                }
+
                 MountedShare mount = await Mounter.UnmountAsync(run.Get(what), run.Get(force), cancellation)
                     ?? throw new OperatorException(
                         $"{run.Get(what)} is not mounted on this machine; 'storage share mounts' lists the mounts."

@@ -101,6 +101,14 @@ internal static class VolumeMapCommands
         }.Does(
             async (run, cancellation) =>
             {
+                if (run.Get(force))
+                {
+                    await run.Outages.AnnounceAsync(
+                        $"programs that still use {run.Get(what)} would get errors, and lose what is not written yet",
+                        cancellation
+                    );
+                }
+
                 MappedVolume map = await Mapper.UnmapAsync(run.Get(what), run.Get(force), cancellation)
                     ?? throw new OperatorException(
                         $"{run.Get(what)} is not mapped on this machine; 'storage volume showmapped' lists the maps."
@@ -148,11 +156,22 @@ internal static class VolumeMapCommands
                 "Unmounts all shares and unmaps all volumes, by force if need be. What is persistent stays so.",
                 "storage mapper stop"
             ).Does(
-                async (_, cancellation) =>
-                    Report([
+                async (run, cancellation) =>
+                {
+                    // A shutdown runs this too, and nothing may come between it and the release.
+                    if (OutagePrompt.HasPerson())
+                    {
+                        await run.Outages.AnnounceAsync(
+                            "programs that use a mapped volume or a mounted share of this machine would get errors",
+                            cancellation
+                        );
+                    }
+
+                    return Report([
                         .. await ShareMountCommands.Mounter.ReleaseAllAsync(cancellation),
                         .. await Mapper.ReleaseAllAsync(cancellation),
-                    ])
+                    ]);
+                }
             ),
             Run(),
             Serve()

@@ -30,6 +30,16 @@ internal static class StopEndpoint
             return DaemonWeb.AnswerAsync(call, 409, "it shares its process with the other daemons");
         }
 
+        if (call.Request.Headers.ContainsKey(StopOrder.ForGoodHeader))
+        {
+            if (!allowsPlain && caller?.RightsIn(map) is not { IsAdmin: true })
+            {
+                return DaemonWeb.AnswerAsync(call, 403, "show the certificate of an identity that has 'admin'");
+            }
+
+            NoteLeaving(context);
+        }
+
         if (stop())
         {
             context.Log.LogInformation(
@@ -41,5 +51,24 @@ internal static class StopEndpoint
         }
 
         return DaemonWeb.AnswerAsync(call, 202, "it stops");
+    }
+
+    // A node is also removed because its system disk is full or broken, so the daemon stops in any case.
+    private static void NoteLeaving(DaemonContext context)
+    {
+        try
+        {
+            if (context.Folder is { } folder)
+            {
+                Reactor.Files.WholeFile.Publish(
+                    Path.Combine(folder, StopOrder.LeftFile),
+                    "This node was removed from its cluster, so a boot starts none of its daemons.\n"u8.ToArray()
+                );
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            context.Warn($"the next boot may start this removed node again: {e.Message}");
+        }
     }
 }

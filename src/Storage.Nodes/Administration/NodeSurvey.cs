@@ -18,10 +18,24 @@ public static class NodeSurvey
         StatusReply status = await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
         ConnectedDaemons all = await ConnectedDaemons.AskAsync(cluster, onlyTls: false, cancellation);
         return (
-            List(all.Monitors, all.Osds, status.Gateways?.Daemons ?? [], all.Sessions, status.Maintenance),
+            List(
+                all.Monitors,
+                all.Osds,
+                status.Gateways?.Daemons ?? [],
+                all.Sessions,
+                status.Maintenance,
+                status.Drains
+            ),
             all.Silent
         );
     }
+
+    /// <summary>Asks the monitors for the daemons of one host; there are none if they do not know it.</summary>
+    public static async Task<Cluster.HostDaemons> FindDaemonsAsync(
+        AdminClient admin,
+        string host,
+        CancellationToken cancellation
+    ) => Cluster.HostDaemons.Of(await StateExport.ReadMapAsync(admin, cancellation), host);
 
     /// <summary>Lists the nodes in the order of their names.</summary>
     /// <param name="monitors">All monitors.</param>
@@ -29,12 +43,14 @@ public static class NodeSurvey
     /// <param name="gateways">All gateways.</param>
     /// <param name="sessions">Tell the builds of monitors and OSDs, and the machines of monitors; may lack any.</param>
     /// <param name="maintenance">The hosts in maintenance; null for none.</param>
+    /// <param name="drains">The hosts that are being drained; null for none.</param>
     public static ListedNode[] List(
         IEnumerable<MonitorInfo> monitors,
         IEnumerable<OsdInfo> osds,
         IEnumerable<GatewayInfo> gateways,
         IEnumerable<SessionInfo> sessions,
-        IEnumerable<HostInMaintenance>? maintenance = null
+        IEnumerable<HostInMaintenance>? maintenance = null,
+        IEnumerable<HostInDrain>? drains = null
     )
     {
         Dictionary<string, SessionInfo> told = sessions
@@ -74,6 +90,12 @@ public static class NodeSurvey
         {
             nodes.TryAdd(host.Name, new ListedNode { Name = host.Name });
             nodes[host.Name].MaintenanceSinceUnixMs = host.SinceUnixMs;
+        }
+
+        foreach (HostInDrain host in drains ?? [])
+        {
+            nodes.TryAdd(host.Name, new ListedNode { Name = host.Name });
+            (nodes[host.Name].DrainingSinceUnixMs, nodes[host.Name].PgsToDrain) = (host.SinceUnixMs, host.PgsLeft);
         }
 
         return [.. nodes.Values];

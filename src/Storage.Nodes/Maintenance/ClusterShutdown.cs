@@ -9,13 +9,15 @@ namespace Storage.Nodes.Maintenance;
 /// have to be taken back: the monitors' clock stands while they do, so no OSD is marked out for that time.</summary>
 public static class ClusterShutdown
 {
-    /// <summary>Stops the cluster. It can be repeated for as long as the monitors have a quorum.</summary>
+    /// <summary>Stops the cluster. It can be repeated for as long as the monitors have a quorum. After its
+    /// checks it calls <c>confirm</c>, which may call it off by throwing.</summary>
     /// <returns>The names of the daemons that were down before.</returns>
     /// <exception cref="Coding.OperatorException">Guests use the cluster, or a daemon does not stop.</exception>
     public static async Task<string[]> RunAsync(
         ClusterFile cluster,
         AdminClient admin,
         GuestCheck guests,
+        Func<Task> confirm,
         Action<string> report,
         CancellationToken cancellation
     )
@@ -28,6 +30,7 @@ public static class ClusterShutdown
             await guests.RequireNoGuestsAsync(map, cancellation);
         }
 
+        await confirm();
         MonStatusReply monitors = await admin.MonStatusAsync(new(), cancellationToken: cancellation);
         await admin.ShutdownBeginAsync(new(), cancellationToken: cancellation);
         using var stopper = new DaemonStopper(cluster, admin, report, cancellation);

@@ -10,7 +10,7 @@ using MonitorInfo = Storage.Cluster.MonitorInfo;
 namespace Storage.Nodes.Maintenance;
 
 /// <summary>Stops daemons of any machine in order, through their web servers, and waits until they have left the
-/// cluster. Their units stay enabled, so a boot starts them again.</summary>
+/// cluster. Their units stay enabled, so a boot starts them again, unless <see cref="IsForGood"/>.</summary>
 internal sealed class DaemonStopper(
     ClusterFile cluster,
     AdminClient admin,
@@ -24,6 +24,9 @@ internal sealed class DaemonStopper(
     private readonly DaemonHttp _http = new(cluster, TimeSpan.FromSeconds(20));
     private readonly HashSet<SessionInfo> _ordered = [];
     private string? _problem;
+
+    /// <summary>Their node leaves the cluster, so no boot shall start any of its daemons.</summary>
+    public bool IsForGood { get; init; }
 
     /// <summary>Refuses a cluster whose daemons cannot be stopped one by one.</summary>
     public static void RefuseSingleProcess(ClusterFile cluster)
@@ -156,6 +159,11 @@ internal sealed class DaemonStopper(
                     $"{scheme}://{daemon.Metrics}{StopOrder.Path}"
                 );
                 order.Headers.Add(StopOrder.Header, StopOrder.NameOf(cluster.Fsid, daemon.Host, daemon.Name));
+                if (IsForGood)
+                {
+                    order.Headers.Add(StopOrder.ForGoodHeader, "yes");
+                }
+
                 using HttpResponseMessage answer = await _http.Client.SendAsync(order, cancellation);
                 return answer.IsSuccessStatusCode
                     ? null

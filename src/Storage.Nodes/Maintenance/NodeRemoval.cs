@@ -21,15 +21,37 @@ public sealed class NodeRemoval(
     CancellationToken cancellation
 )
 {
+    /// <summary>Refuses as <see cref="RunAsync"/> would, and changes nothing.</summary>
+    /// <returns>What the removal will do, as a clause.</returns>
+    /// <exception cref="RpcException">The pools cannot do without the host.</exception>
+    /// <exception cref="OperatorException">The monitors or guests cannot.</exception>
+    public async Task<string> PlanAsync(string host, GuestCheck guests)
+    {
+        ClusterMap map = await CheckAsync(host, guests);
+        if (map.Level >= FormatLevel.NodeRecords)
+        {
+            await admin.NodeDrainAsync(new() { Name = host, DryRun = true }, cancellationToken: cancellation);
+        }
+
+        var daemons = HostDaemons.Of(map, host);
+        string?[] steps =
+        [
+            daemons.Osds.Count > 0 ? "its data moves to the other hosts" : null,
+            daemons.Names.Any() ? $"its daemons are stopped and removed ({string.Join(", ", daemons.Names)})" : null,
+            map.Security.Entities.ContainsKey(Entity.NodePrefix + host) ? "its identity is withdrawn" : null,
+        ];
+        string told = string.Join("; ", steps.OfType<string>());
+        return $"{host} would leave the cluster for good{(told.Length > 0 ? ": " : "")}{told}";
+    }
+
     /// <summary>Removes a host.</summary>
     /// <exception cref="RpcException">The pools cannot do without it.</exception>
-    /// <exception cref="OperatorException">Guests depend on it, or its data does not move.</exception>
+    /// <exception cref="OperatorException">Guests depend on it, its data does not move, or somebody has cancelled the
+    /// removal.</exception>
     public async Task RunAsync(string host, GuestCheck guests)
     {
-        ClusterMap map = await StateExport.ReadMapAsync(admin, cancellation);
-        await RefuseNeededAsync(map, host);
-        await RequireRoomAsync(map, host);
-        await guests.RequireOtherPathsAsync(map, host, cancellation);
+        ClusterMap map = await CheckAsync(host, guests);
+        bool hasMark = map.Level >= FormatLevel.NodeRecords;
         if (
             await admin.NodeDrainAsync(new() { Name = host }, cancellationToken: cancellation) is
             { Changed: true } drain
@@ -41,12 +63,13 @@ public sealed class NodeRemoval(
         var osds = new OsdIdsRequest { Osds = { HostDaemons.Of(map, host).Osds.Select(osd => osd.Id.Value) } };
         if (osds.Osds.Count > 0)
         {
-            await OsdDrain.RunAsync(admin, osds, host, report, cancellation);
+            await OsdDrain.RunAsync(admin, osds, host, report, cancellation, RefuseCancelledAsync);
         }
 
         // Guests may have come during the hours of the drain.
         map = await StateExport.ReadMapAsync(admin, cancellation);
         await guests.RequireOtherPathsAsync(map, host, cancellation);
+        await RefuseCancelledAsync();
         await RemoveDaemonsAsync(map, HostDaemons.Of(map, host));
         await admin.MaintenanceExitAsync(new() { Name = host, Now = true }, cancellationToken: cancellation);
         if (map.Security.Entities.ContainsKey(Entity.NodePrefix + host))
@@ -60,6 +83,30 @@ public sealed class NodeRemoval(
         }
 
         await cluster.FollowMonitorsAsync(admin, cancellation);
+
+        async Task RefuseCancelledAsync()
+        {
+            if (
+                hasMark
+                && !(await admin.StatusAsync(new(), cancellationToken: cancellation)).Drains.Any(one =>
+                    one.Name == host
+                )
+            )
+            {
+                throw new OperatorException(
+                    $"the removal of {host} was cancelled, or finished by another command; see 'storage node ls'."
+                );
+            }
+        }
+    }
+
+    private async Task<ClusterMap> CheckAsync(string host, GuestCheck guests)
+    {
+        ClusterMap map = await StateExport.ReadMapAsync(admin, cancellation);
+        await RefuseNeededAsync(map, host);
+        await RequireRoomAsync(map, host);
+        await guests.RequireOtherPathsAsync(map, host, cancellation);
+        return map;
     }
 
     private async Task RefuseNeededAsync(ClusterMap map, string host)
@@ -104,7 +151,7 @@ public sealed class NodeRemoval(
 
     private async Task RemoveDaemonsAsync(ClusterMap map, HostDaemons daemons)
     {
-        using var stopper = new DaemonStopper(cluster, admin, report, cancellation);
+        using var stopper = new DaemonStopper(cluster, admin, report, cancellation) { IsForGood = true };
         await stopper.StopGatewaysAsync(daemons.Gateways);
         await stopper.StopOsdsAsync(daemons.Osds);
         foreach (GatewayRecord gateway in daemons.Gateways)

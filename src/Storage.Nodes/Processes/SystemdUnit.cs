@@ -35,6 +35,43 @@ public sealed record SystemdUnit(string Name, string Folder)
             )
             : null;
 
+    /// <summary>Disables the units that an earlier node on this machine has left, which would fail at each boot.
+    /// </summary>
+    internal static void DisableStrays(ClusterFile cluster)
+    {
+        if (cluster.Folder == NodeFile.DefaultFolder && s_isInstalled)
+        {
+            Array.ForEach(FindStrays(cluster, "/etc/systemd/system/storage.target.wants"), unit => unit.Disable());
+        }
+    }
+
+    /// <summary>The enabled units of monitors and OSDs that the node neither lists nor has a folder for.</summary>
+    /// <param name="cluster">The node.</param>
+    /// <param name="enabled">The folder with a link for each enabled unit.</param>
+    internal static SystemdUnit[] FindStrays(ClusterFile cluster, string enabled) =>
+        [
+            .. from role in (string[])["mon", "osd"]
+            from link in Directory.Exists(enabled) ? Directory.GetFiles(enabled, $"storage-{role}@*.service") : []
+            let daemon = $"{role}.{Path.GetFileNameWithoutExtension(link).Split('@', 2)[1]}"
+            let folder = Path.Combine(cluster.Folder, daemon)
+            where !Directory.Exists(folder) && !cluster.Daemons.Any(one => one.Name == daemon)
+            select new SystemdUnit(Path.GetFileName(link), folder),
+        ];
+
+    /// <summary>Lets the units of a node start again, whose removal may have been cancelled.</summary>
+    internal static void ForgetRemoval(string node)
+    {
+        foreach (
+            string file in Directory
+                .GetDirectories(node)
+                .Select(one => Path.Combine(one, StopOrder.LeftFile))
+                .Where(File.Exists)
+        )
+        {
+            File.Delete(file);
+        }
+    }
+
     // The units of the package name the node's user, since they are installed before the upgrade is finished.
     private string UserFile => $"/etc/systemd/system/{Name}.d/own-user.conf";
 
@@ -44,6 +81,7 @@ public sealed record SystemdUnit(string Name, string Folder)
     /// <exception cref="OperatorException">It does not start; the message has its last words.</exception>
     internal void Start(DaemonUser? user, bool waits = true)
     {
+        ForgetRemoval(NodeFile.DefaultFolder);
         SetUser(user);
         SystemTool.Run(
             "chown",

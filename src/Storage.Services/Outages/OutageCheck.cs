@@ -99,6 +99,38 @@ public sealed class OutageCheck(
                 cancellation
             );
 
+    /// <summary>Judges the stop of daemons of any host.</summary>
+    /// <param name="daemons">Those that would stop, if they run.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public Task<Outage> OfStopAsync(HostDaemons daemons, CancellationToken cancellation)
+    {
+        GatewayRecord[] gateways = [.. daemons.Gateways.Where(gateway => gateway.State == GatewayState.Up)];
+        return OfStopAsync(
+            (daemons with { Gateways = gateways }).Names.ToDictionary(
+                name => name,
+                name => Array.Find(gateways, gateway => gateway.Name == name)?.Address ?? ""
+            ),
+            gateways.FirstOrDefault()?.Host ?? "",
+            cancellation
+        );
+    }
+
+    /// <summary>Names the guests that the stop of all daemons would leave waiting.</summary>
+    public Task<Outage> OfShutdownAsync(CancellationToken cancellation) =>
+        Outage.FindAsync(
+            async (found, patience) =>
+            {
+                MonitorClient client = await CpuWorker.ThreadPool.RunAsync(admin);
+                ClusterFiguresReply figures = await ClusterFigureReader.ReadAsync(client, patience);
+                if (await NameGuestsAsync(ClusterMap.Decode(figures.Map.Span), patience) is { } guests)
+                {
+                    found($"guests would wait until the cluster is back: {guests}");
+                }
+            },
+            time,
+            cancellation
+        );
+
     /// <summary>Names the first few clients that have a volume open; null if there are none.</summary>
     public Task<string?> NameGuestsAsync(ClusterMap map, CancellationToken cancellation) =>
         NameOpenersAsync(

@@ -1,5 +1,8 @@
+using System.Net;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Coding;
+using Storage.Mirror;
 using Storage.S3.Users;
 using Storage.Volumes;
 
@@ -156,6 +159,64 @@ internal static class ServiceOutages
                     : null,
             cancellation
         );
+
+    /// <summary>Before the volumes of mirrors are closed at this site.</summary>
+    public static Task BeforeDemotionAsync(
+        this Caller caller,
+        VolumeStore store,
+        IEnumerable<MirrorRecord> mirrors,
+        CancellationToken cancellation
+    ) =>
+        caller.AnnounceAsync(
+            store.Time,
+            async patience =>
+            {
+                var ids = mirrors.Where(one => one.Role == MirrorRole.Primary).Select(one => one.Id).ToHashSet();
+                string? users = await OpenVolumes.NameAsync(
+                    store,
+                    ids.Count == 0 ? [] : store.Client.Map!.VisiblePools,
+                    (volume, opener) => ids.Contains(volume.Mirror.Id) && opener is { Snapshot: 0, ClientCount: > 0 },
+                    patience
+                );
+                return Tell("clients would lose their volumes at this site", users);
+            },
+            cancellation
+        );
+
+    /// <summary>Before a share gets other rules, which gateways apply to the mounts that exist.</summary>
+    public static Task BeforeRulesChangeAsync(
+        this Caller caller,
+        VolumeInfo share,
+        ShareRecord? before,
+        Func<IEnumerable<ShareRule>, IEnumerable<ShareRule>> change
+    )
+    {
+        if (before is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        ShareRecord after = before with { Rules = [.. change(before.Rules)] };
+        string? hit = OpenVolumes.Join([
+            .. share
+                .Openers.All.SelectMany(opener => opener.Clients)
+                .Select(client => IPEndPoint.TryParse(client, out IPEndPoint? from) ? from.Address : null)
+                .OfType<IPAddress>()
+                .Distinct()
+                .Select(LossOf)
+                .OfType<string>(),
+        ]);
+        return hit is null ? Task.CompletedTask : caller.BeforeAsync($"mounts of share {share.Name} would fail: {hit}");
+
+        string? LossOf(IPAddress client) =>
+            (before.RuleFor(client), after.RuleFor(client)) switch
+            {
+                (not null, null) => $"{client} would be shut out",
+                ({ IsReadOnly: false }, { IsReadOnly: true }) => $"{client} could no longer write",
+                ({ AllowsRoot: true }, { AllowsRoot: false }) => $"root of {client} would count as nobody",
+                _ => null,
+            };
+    }
 
     /// <summary>Before a user or a bucket gets a quota.</summary>
     public static Task BeforeQuotaAsync(

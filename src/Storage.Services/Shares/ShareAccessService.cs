@@ -27,6 +27,9 @@ public sealed class ShareAccessService(ServiceContext context)
             await caller.BeforeAsync($"mounts of share {info.Name} at port {before.Port} would hang");
         }
 
+        await caller.BeforeRulesChangeAsync(info, ShareMessages.RecordOf(context.Client.Map!, info), present =>
+            rules.UnionBy(present, rule => rule.Network)
+        );
         await ShareRequests.ServeAsync(context, caller, info, request.Port, rules, cancellation);
         return await ShareMessages.DescribeAsync(context.Store, info, cancellation);
     }
@@ -71,6 +74,9 @@ public sealed class ShareAccessService(ServiceContext context)
             }
         }
 
+        await caller.BeforeRulesChangeAsync(info, ShareMessages.RecordOf(context.Client.Map!, info), all =>
+            all.Where(rule => !networks.Contains(rule.Network))
+        );
         await context.Store.Shares.ChangeOwnAsync(
             info,
             record => record with { Rules = [.. record.Rules.Where(rule => !networks.Contains(rule.Network))] },

@@ -302,6 +302,40 @@ public sealed class ShareServiceTests
             .Store.Openers.CreateGateway("nbd.0")
             .EnterAsync(await _world.Store.OpenAsync(VolumeName.Parse(Team)), new VolumeClient("10.0.0.7:700", []));
 
+    [Theory]
+    [InlineData("10.0.0.0/24", null, "10.0.0.7 would be shut out")]
+    [InlineData("10.0.0.0/28", true, "10.0.0.7 could no longer write")]
+    [InlineData("10.0.1.0/24", null, null)]
+    [InlineData("10.0.0.0/28", false, null)]
+    public void MountsThatARuleWouldStopAreNamedFirst(string network, bool? isReadOnly, string? effect) =>
+        _world.Run(async () =>
+        {
+            await CreateAsync(Team, "10.0.0.0/24", "10.0.1.0/24");
+            await OpenAsync();
+            ShareRecord before = Served.Single();
+            Caller cautious = Caller.Self with { Announce = outage => throw new TimeoutException(outage.Effects[0]) };
+
+            Exception? refusal = await Record.ExceptionAsync(() =>
+                isReadOnly is { } only
+                    ? Services.ShareAccess.AllowAsync(
+                        new()
+                        {
+                            Volume = Team,
+                            Rules =
+                            {
+                                new ShareAccess { Network = network, ReadOnly = only },
+                            },
+                        },
+                        cautious,
+                        default
+                    )
+                    : Services.ShareAccess.DenyAsync(new() { Volume = Team, Networks = { network } }, cautious, default)
+            );
+
+            Assert.Equal(effect is null ? null : $"mounts of share {Team} would fail: {effect}", refusal?.Message);
+            Assert.Equal(effect is not null, before.Equals(Served.Single()));
+        });
+
     private Task<Share> CreateAsync(string name, params string[] networks) =>
         Services.Shares.CreateAsync(Request(name, networks), Caller.Self, default);
 
