@@ -42,7 +42,7 @@ public sealed class CrashNotes
         _own = new Crash
         {
             Host = host,
-            Life = ClientSession.RandomId(),
+            Life = ClientSession.RandomId() >> 11, // exact also for readers of JSON that have only doubles
             Build = ProgramBuild.Own,
         };
         Change(() => { });

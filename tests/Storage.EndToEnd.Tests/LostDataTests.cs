@@ -80,7 +80,7 @@ public sealed class LostDataTests(ClusterFixture shared)
 
         await cluster.OkAsync("prove", "volume", "demo", "--now");
         Assert.Matches(
-            @"copies:  not verified: .*\d+ pgs, data is lost",
+            @"copies:  not verified: .*data is lost in \d+ placement group",
             (await cluster.StorageAsync("status")).Output
         );
 

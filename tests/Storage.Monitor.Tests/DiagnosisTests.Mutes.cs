@@ -110,7 +110,13 @@ public sealed partial class DiagnosisTests
             Sticky = sticky,
             DurationSeconds = seconds,
         };
-        return ((ChangeReply)_core.Admin("HealthMute", request).Reply!).Message;
+        var verbs = new AdminVerbs();
+        new HealthMuteVerbs(_core.Leader, () => Quorum(default), () => _core.Now).AddTo(verbs);
+        string? message = null;
+        byte[] body = Google.Protobuf.MessageExtensions.ToByteArray(request);
+        verbs.Find("HealthMute")!.Run(body, (_, reply) => message = ((ChangeReply)reply!).Message);
+        _core.Settle();
+        return message!;
     }
 
     private void Pass(int seconds)

@@ -14,6 +14,8 @@ public sealed partial class DiagnosisTests
 {
     private readonly CoreHarness _core = new(osds: 8, hosts: 4);
     private readonly HashSet<int> _full = [];
+    private string[] _monitors = ["a", "b"];
+    private JobHealth _jobs = JobHealth.None;
     private string[] _inQuorum = ["a", "b"];
     private PoolContents _contents = new(new Dictionary<long, int> { [2] = 12 });
     private Func<PgStatistics, PgStatistics> _edit = group => group;
@@ -69,7 +71,7 @@ public sealed partial class DiagnosisTests
 
         _core.Change(draft => draft.Set(draft.FindPool("cold")! with { Layout = StripeLayout.Parse("3+1") }));
 
-        Assert.Contains("'storage pool set cold min_size 3'", Look().Causes[0].NextStep, StringComparison.Ordinal);
+        Assert.Contains("'storage pool set cold min_size 3 ", Look().Causes[0].NextStep, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -124,7 +126,7 @@ public sealed partial class DiagnosisTests
 
         Assert.Equal(
             "host0 is down since 17:46 UTC and host1 is down since 17:46 UTC; "
-                + "writes to 12 volumes in pool cold and to pool vms wait",
+                + "writes to 2 pools wait (vms and cold), which affects 12 volumes",
             Look().Headline
         );
     }
@@ -167,7 +169,7 @@ public sealed partial class DiagnosisTests
         _core.Admin("OsdSetFlag", new OsdFlagRequest { Flag = "pause" });
 
         Assert.StartsWith(
-            "pause flag(s) set; reads and writes to 12 volumes",
+            "pause flag(s) set; reads and writes to 2 pools wait",
             Look().Headline,
             StringComparison.Ordinal
         );
@@ -214,7 +216,7 @@ public sealed partial class DiagnosisTests
         Diagnosis health = Look();
 
         Assert.StartsWith(
-            "the disk of osd.5 on host1 hangs; writes to 12 volumes",
+            "the disk of osd.5 on host1 hangs; writes to 2 pools wait",
             health.Headline,
             StringComparison.Ordinal
         );
@@ -236,7 +238,10 @@ public sealed partial class DiagnosisTests
 
         Diagnosis health = Look();
 
-        Assert.Matches(@"^1 osd full.* \(osd.5 on host1\); writes to 12 volumes .* fail if", health.Headline);
+        Assert.Matches(
+            @"^1 osd full.* \(osd.5 on host1\); writes to 2 pools fail if .* affects 12 volumes",
+            health.Headline
+        );
         Assert.Contains(Assert.Single(health.Causes).Checks, check => check.Is(HealthCodes.PoolFull));
     }
 
@@ -340,11 +345,12 @@ public sealed partial class DiagnosisTests
         );
 
     private QuorumView Quorum(TimeSpan later) =>
-        new(["a", "b"], _inQuorum, "a", 1, _core.Now)
+        new(_monitors, _inQuorum, "a", 1, _core.Now)
         {
             UnixMilliseconds = _core.Unix + (long)later.TotalMilliseconds,
             ClockMilliseconds = _core.Leader.ClockMilliseconds + (long)later.TotalMilliseconds,
             Contents = _contents,
+            Jobs = _jobs,
         };
 
     // The primaries report what their PGs are with the OSDs that are up.

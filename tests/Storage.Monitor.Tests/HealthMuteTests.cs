@@ -140,7 +140,7 @@ public sealed class HealthMuteTests
     [InlineData("pg 1.2f is active+degraded, acting [1,2]", "pg 1.2f")]
     [InlineData("pool 'vms' holds 4000 bytes", "pool 'vms'")]
     [InlineData("flag noout is set", "flag noout is set")]
-    [InlineData("job 1-a (backup vms/db): no room", "job 1-a")]
+    [InlineData("job 1-a (backup vms/db): no room", "job (backup vms/db)")]
     [InlineData("schedule 7days (due at 03:00): no gateway", "schedule 7days")]
     [InlineData("without host h1, osd.2 would be 96 % full", "without host h1")]
     [InlineData("bucket 2024 has waited for 31 minutes", "bucket 2024 has waited for")]

@@ -10,7 +10,7 @@ using Xunit;
 namespace Storage.Monitor.Tests;
 
 /// <summary>Every health check: what brings it about, what it names, and that it says what to do.</summary>
-public sealed class HealthTests
+public sealed partial class HealthTests
 {
     private readonly CoreHarness _core = new(osds: 3, hosts: 3);
     private QuorumView _quorum = new(["a"], ["a"], "a", 1, TimeSpan.FromSeconds(9));

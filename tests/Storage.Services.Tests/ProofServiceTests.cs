@@ -213,7 +213,7 @@ public sealed class ProofServiceTests
         Assert.False(report.Verified);
         Assert.Equal(pg.Pgid, Assert.Single(report.Unknown).Pgid);
         string[] lines = [.. ProofText.LinesOf("it", report)];
-        Assert.Equal("it: not verified: 1 pgs, not all losses are known", lines[0]);
+        Assert.Equal("it: not verified: not all losses are known, which affects 1 placement group", lines[0]);
         Assert.Contains($"  pg {pg.Pgid} is active+clean: not all losses are known", lines);
     }
 

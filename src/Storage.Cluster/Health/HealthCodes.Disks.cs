@@ -25,7 +25,7 @@ public static partial class HealthCodes
             """,
             """
             Start the OSD again, [replace its disk](../operate/nodes.md#disks), or give it up with
-            `storage osd remove N`.
+            `storage osd rm N`.
             """
         );
 
@@ -77,7 +77,8 @@ public static partial class HealthCodes
             "The monitors were rebuilt without the key of some encrypted OSDs. Each of them is lost when its "
                 + "node reboots.",
             "Run `storage osd unlock --export FILE` on a node with a monitor. Without an export, reboot no node, "
-                + "and give those OSDs a new store, one after the other, with `storage osd replace`."
+                + "and give those OSDs a new store, one after the other, with `storage osd replace N --device DISK "
+                + "--wipe`."
         );
 
     public static HealthCode OsdDiskFailing { get; } =
@@ -161,8 +162,9 @@ public static partial class HealthCodes
             Unless you have restored the OSD yourself, switch the disk's write cache off or replace the disk.
 
             If no other running OSD can confirm a PG's last writes, the PG stays `down`, and `storage pg query PG` names
-            the OSDs that it waits for. Start them. If they are gone for good, `storage osd lost N` gives up what only
-            they had. If the PG waits for the damaged OSD itself, stop that OSD, declare it lost, and start it again.
+            the OSDs that it waits for. Start them. If they are gone for good,
+            `storage osd lost N --yes-i-really-mean-it` gives up what only they had. If the PG waits
+            for the damaged OSD itself, stop that OSD, declare it lost, and start it again.
             The PG then serves the older data.
             """
         );

@@ -38,7 +38,7 @@ public static partial class HealthCodes
             A monitor has found [damage in the files that its next start needs](../operate/operations.md#damaged-files),
             and could not mend it.
             """,
-            "Do not restart it. Add a monitor on a sound disk with `storage mon add`, and then remove this one."
+            "Do not restart it. Add a monitor on a sound disk with `storage mon add NAME`, and then remove this one."
         );
 
     public static HealthCode MonDiskFull { get; } =

@@ -97,7 +97,7 @@ public static partial class HealthCodes
             "The cluster has dropped an authority, but some identities' folders still trust it.",
             """
             Run `storage auth renew` where they are used, and restart or migrate their guests. Withdraw an unused one
-            with `storage auth rm`.
+            with `storage auth rm NAME`.
             """
         );
 

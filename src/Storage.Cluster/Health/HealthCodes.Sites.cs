@@ -38,8 +38,8 @@ public static partial class HealthCodes
             "MIRROR_SPLIT",
             "Both sites have written to a mirrored volume, as happens after a forced failover.",
             """
-            Decide which site's writes to give up, and run `storage mirror demote` and `storage mirror resync` there.
-            [A site is lost](../operate/disaster.md) has the steps.
+            Decide which site's writes to give up, and run `storage mirror demote NAME` and
+            `storage mirror resync NAME` there. [A site is lost](../operate/disaster.md) has the steps.
             """
         );
 
@@ -52,7 +52,7 @@ public static partial class HealthCodes
             """,
             """
             The site comes back by itself when one of its monitors answers steadily. If it is gone for good, run
-            `storage cluster stretch disable`.
+            `storage cluster stretch disable --yes-i-really-mean-it`.
             """
         );
 
@@ -73,7 +73,7 @@ public static partial class HealthCodes
             """
             The details say why: a site has too few hosts or not its half of the monitors, the tiebreaker is at one of
             the sites, or an OSD is at neither. Correct that. To name another tiebreaker, run
-            `storage cluster stretch enable` again.
+            `storage cluster stretch enable --sites SITE,SITE --tiebreaker MON` again.
             """
         );
 }

@@ -50,7 +50,7 @@ public static partial class HealthCodes
             "OSD_DATABASE_LOW",
             "An OSD has little room for the database in which it keeps its metadata.",
             """
-            Free space in that file system, or move data away with `storage osd reweight`. See
+            Free space in that file system, or move data away with `storage osd reweight N 0.9`. See
             [Room for the database](../operate/operations.md#room-for-the-database).
             """
         );
@@ -69,7 +69,7 @@ public static partial class HealthCodes
         s_space.Warning(
             "POOL_NEARFULL",
             "A pool has reached 90 % of its quota.",
-            "Delete data, or raise `quota_bytes` or `quota_objects` with `storage pool set`."
+            "Delete data, or raise `quota_objects` or `quota_bytes`, as in `storage pool set POOL quota_bytes SIZE`."
         );
 
     public static HealthCode PoolFull { get; } =

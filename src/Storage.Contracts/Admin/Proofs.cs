@@ -36,7 +36,19 @@ public sealed partial class ProofSummary
     /// <param name="time">Writes Unix milliseconds.</param>
     public string Describe(Func<long, string> time) =>
         UnknownPgs.Count > 0
-            ? $"not verified: {string.Join("; ", UnknownPgs.Select(some => $"{some.Value} pgs, {some.Key}"))}"
+            ? $"not verified: {string.Join("; ", UnknownPgs.Select(some => Explain(some.Key, some.Value)))}"
         : VerifiedPgs == 0 ? "nothing to verify"
         : $"verified {time(TimeUnixMs)} (epoch {Epoch}); all compared since {time(SinceUnixMs)}";
+
+    private static string Explain(string why, ulong count)
+    {
+        string groups = count == 1 ? "1 placement group" : $"{count} placement groups";
+        return why switch
+        {
+            Proof.Comparing or "not reported" => $"{groups} {(count == 1 ? "is" : "are")} {why}",
+            Proof.NeverCompared => $"{groups} {(count == 1 ? "was" : "were")} {why}",
+            _ when why.Split(' ')[0] is "copies" or "shards" or "data" => $"{why} in {groups}",
+            _ => $"{why}, which affects {groups}",
+        };
+    }
 }

@@ -113,11 +113,12 @@ public sealed partial class MapLeader
     /// <param name="now">Time on the loop.</param>
     public void HandleStatistics(OsdStatistics statistics, TimeSpan now)
     {
-        if (IsLeading && _state.Map is { } map && map.FindOsd(statistics.Osd) is not null)
+        if (IsLeading && _state.Map is { } map && map.FindOsd(statistics.Osd) is { } osd)
         {
             _lastSeen[statistics.Osd.Value] = now;
             Statistics.Record(statistics, map, now);
             Sick.Record(statistics, map, now);
+            Status.StoreDamage.Note(this, _state.Records, osd, statistics);
         }
     }
 

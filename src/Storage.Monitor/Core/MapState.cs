@@ -192,6 +192,14 @@ public sealed class MapState
     /// <returns>By <see cref="ClockMilliseconds"/>; null if it is not down.</returns>
     public long? DownSince(OsdId osd) => _downSince.TryGetValue(osd.Value, out long since) ? since : null;
 
+    /// <summary>When the map of an epoch was made.</summary>
+    /// <param name="epoch">The epoch.</param>
+    /// <returns>Milliseconds since 1970 UTC; null if its increment is not kept.</returns>
+    public long? TimeOf(Epoch epoch) =>
+        epoch <= Epoch && _increments.Count - 1L - (Epoch.Value - epoch.Value) is >= 0 and var at
+            ? _increments.ElementAt((int)at).ModifiedUnixMilliseconds
+            : null;
+
     /// <summary>Whether a PG has had the same up and acting sets since an epoch, and was not split.</summary>
     /// <param name="group">The PG; it must exist.</param>
     /// <param name="since">The epoch.</param>

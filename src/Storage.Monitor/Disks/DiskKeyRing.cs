@@ -53,7 +53,7 @@ internal sealed class DiskKeyRing(MonitorRecords records)
             $"the monitors lack the key of {HealthReport.Plural(osds[null].Count(), "encrypted osd")}",
             [.. osds[null].Select(osd => $"{osd} is lost when its node reboots")],
             "run 'storage osd unlock --export FILE' on a node with a monitor. Without an export, reboot no node, "
-                + "and give one after the other a new store with 'storage osd replace'"
+                + "and give one after the other a new store with 'storage osd replace N --device DISK --wipe'"
         );
         HealthReport.Add(
             findings,

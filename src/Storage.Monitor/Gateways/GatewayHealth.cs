@@ -96,7 +96,7 @@ internal static class GatewayHealth
     /// <summary>Why a gateway does not serve one of its portals; empty if it serves all.</summary>
     public static string PortalProblemOf(GatewayRecord gateway) =>
         gateway is { Portals: not null, PortalId: 0 }
-            ? "no portal id is free for it; 'storage gateway rm' frees the id of a gateway that is down or stopped"
+            ? "no portal id is free for it; 'storage gateway rm NAME' frees the id of a gateway that is down or stopped"
             : gateway.Portals?.Problem ?? "";
 
     private static string[] ListShares(GatewayRecord[] gateways, Func<GatewayPortals, string> textOf) =>

@@ -98,7 +98,8 @@ internal sealed class HistoryGuard(MonitorContext context, RaftDriver driver)
             [.. Describe()],
             "if the monitors and the other OSDs came back from older copies, only these have the writes since, which "
                 + "are lost without them: stop all monitors and the other OSDs, and run 'storage mon rebuild "
-                + "--from-osds'. Otherwise stop each of them, and replace it (osd replace)"
+                + "--from-osds'. Otherwise stop each of them, and replace it ('storage osd replace N --device DISK "
+                + "--wipe')"
         );
     }
 

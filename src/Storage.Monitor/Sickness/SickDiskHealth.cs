@@ -44,7 +44,7 @@ internal static class SickDiskHealth
                 osds.All(one => one.IsCommon)
                     ? CommonRemedy
                     : $"read the kernel's log on the host; if the disk is at fault, {first}replace it ('storage osd "
-                        + "replace N'); if it is sound, 'storage osd trust N' takes it back at once"
+                        + "replace N --device DISK'); if it is sound, 'storage osd trust N' takes it back at once"
             );
         }
     }

@@ -20,7 +20,7 @@ internal static class SiteHealth
             $"site {stretch.Lost} is lost",
             stretch.Lost is null ? [] : [$"writes are at {stretch.Ahead} only"],
             "it comes back by itself once one of its monitors answers steadily; if it is gone for good, "
-                + "'storage cluster stretch disable'"
+                + "'storage cluster stretch disable --yes-i-really-mean-it'"
         );
         HealthReport.Add(
             findings,
@@ -36,7 +36,8 @@ internal static class SiteHealth
             HealthCodes.SiteLayout,
             "the cluster is not laid out for the loss of a site",
             [.. FindFlaws(map, stretch)],
-            "mend that; 'storage cluster stretch enable' again names another tiebreaker or monitors' sites"
+            "mend that; 'storage cluster stretch enable --sites SITE,SITE --tiebreaker MON' again names another "
+                + "tiebreaker or monitors' sites"
         );
     }
 
@@ -71,7 +72,8 @@ internal static class SiteHealth
 
         foreach (OsdInfo osd in map.Osds.Where(osd => osd.IsIn && stretch.SiteOf(osd.Id) is null))
         {
-            yield return $"{osd.Id} is at neither site ('storage crush move' puts its host into one)";
+            yield return $"{osd.Id} is at neither site ('storage crush move HOST datacenter=SITE' puts its host into "
+                + "one)";
         }
     }
 }

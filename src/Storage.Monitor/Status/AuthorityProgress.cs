@@ -55,9 +55,9 @@ internal static class AuthorityProgress
         phase switch
         {
             AuthorityPhase.Settled when isWaiting => LastRound
-                + "; 'storage auth rm' withdraws an identity that is not used any more",
+                + "; 'storage auth rm NAME' withdraws an identity that is not used any more",
             _ when isWaiting => "start the daemons that are down, and run 'storage auth renew' where the other "
-                + "identities are used; 'storage auth rm' withdraws one that is not used any more",
+                + "identities are used; 'storage auth rm NAME' withdraws one that is not used any more",
             AuthorityPhase.Trusting => "give the new ca-cert.pem to S3 clients, restart or migrate guests that use "
                 + "NBD with TLS, then run 'storage authority switch'",
             AuthorityPhase.Issuing =>

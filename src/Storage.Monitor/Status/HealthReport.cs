@@ -80,7 +80,7 @@ public static class HealthReport
         OsdId[] full = statistics.FindFull(map, policy.FullRatio);
         JudgeSpace(findings, map, statistics, policy, full);
         statistics.Healing.Judge(findings);
-        OsdDiskHealth.Judge(findings, map, statistics, osd => domains.Value.HostOf(osd));
+        OsdDiskHealth.Judge(findings, map, statistics, state.Records, osd => domains.Value.HostOf(osd));
         JudgeReadErrors(findings, map, statistics);
         Disks.LostWritesHealth.Judge(findings, map, statistics);
         JudgeSlowOperations(findings, map, statistics);
@@ -133,11 +133,12 @@ public static class HealthReport
         Add(
             findings,
             HealthCodes.MonTooFew,
-            $"{Plural(map.Monitors.Count, "mon")} for {nodes} nodes",
+            $"only {map.Monitors.Count} of {nodes} nodes {(map.Monitors.Count == 1 ? "has" : "have")} a monitor, so "
+                + "the cluster could not bear the loss of one",
             [
                 .. from monitor in map.Monitors
                 where nodes >= Enough
-                select $"the cluster has no quorum without mon.{monitor.Name}",
+                select $"the cluster would have no quorum without mon.{monitor.Name}",
             ],
             "give another node a monitor: 'storage auth caps node.NAME --allow monitor', then 'storage join' there"
         );
@@ -185,7 +186,8 @@ public static class HealthReport
             $"{Plural(down.Length, "osd")} down"
                 + (down.Length > 0 && down.All(osd => osd.HasStopped) ? grace(down.MinBy(osd => osd.DownAt)!) : ""),
             [.. down.Select(osd => $"{osd.Id} is down since epoch {osd.DownAt}{grace(osd)}{place(osd)}")],
-            "look at the daemon and its node; if the disk is dead, replace it (osd replace) or purge it"
+            "look at the daemon and its node; if the disk is dead, replace it ('storage osd replace N --device DISK') "
+                + "or give it up ('storage osd rm N')"
         );
         OsdInfo[] autoOut = [.. all.Where(osd => osd.AutoOut && !osd.IsIn && osd.UpFrom > Epoch.None)];
         Add(
@@ -197,7 +199,7 @@ public static class HealthReport
                     $"{osd.Id} was marked out by the monitors; down since epoch {osd.DownAt}{place(osd)}"
                 ),
             ],
-            "its data moves to other OSDs; repair or replace it, or purge it"
+            "its data moves to other OSDs; repair or replace it, or give it up ('storage osd rm N')"
         );
         int usable = all.Count(osd => osd.IsIn);
         PoolInfo[] wanting = [.. map.Pools.Where(pool => pool.PgCount > 0 && pool.Size > usable)];
@@ -218,7 +220,7 @@ public static class HealthReport
             HealthCodes.OsdMapFlags,
             $"{string.Join(',', names)} flag(s) set",
             [.. names.Select(name => $"flag {name} is set")],
-            "unset it when maintenance is over"
+            "run 'storage osd unset FLAG' when the maintenance is over"
         );
     }
 
@@ -241,7 +243,8 @@ public static class HealthReport
             entry => full.Contains(entry.Osd),
             AreOnlyDatabasesFull(statistics, full)
                 ? $"make room for the database, see {HealthCodes.OsdDatabaseFull}"
-                : "delete data (that works on a full cluster) or add OSDs; osd df shows whether others have room, to "
+                : "delete data (that works on a full cluster) or add OSDs; 'storage osd df' shows whether others have "
+                    + "room, to "
                     + "which reweight or the balancer moves data"
         );
         Judge(
@@ -249,7 +252,7 @@ public static class HealthReport
             "too full for backfill",
             policy.BackfillFullRatio,
             entry => entry.Used >= policy.BackfillFullRatio && !full.Contains(entry.Osd),
-            "add OSDs or move data by reweight"
+            "add OSDs, or move data away ('storage osd reweight N 0.9')"
         );
         Judge(
             HealthCodes.OsdNearFull,
@@ -311,7 +314,8 @@ public static class HealthReport
                     + "from other copies"
                 ),
             ],
-            "repair follows by itself while another copy is good; pg list-inconsistent tells of which objects none is"
+            "repair follows by itself while another copy is good; 'storage pg list-inconsistent PG' tells of which "
+                + "objects none is"
         );
         OsdStatistics[] many = [.. reports.Where(report => report.RepairedErrors >= ManyRepairs)];
         Add(
@@ -323,8 +327,8 @@ public static class HealthReport
                     $"{report.Osd}: {report.RepairedErrors} objects were repaired from other copies since it started"
                 ),
             ],
-            "the disk is probably dying: mark its OSD out and replace it; or, once the cause is removed, osd "
-                + "clear-errors"
+            "the disk is probably dying: mark its OSD out and replace it; or, once the cause is removed, run 'storage "
+                + "osd clear-errors N'"
         );
     }
 
@@ -372,7 +376,7 @@ public static class HealthReport
                 : readableOnly
                     ? "they have fewer shards than min_size: start the OSDs that are down, or mark them out if other "
                         + "OSDs can take their shards"
-                : "pg query tells which OSDs they wait for"
+                : "'storage pg query PG' tells which OSDs they wait for"
         );
         PgView[] degraded = [.. views.Where(view => view.Is("degraded") || view.Is("undersized"))];
         Add(
@@ -396,7 +400,8 @@ public static class HealthReport
             HealthCodes.PgDamaged,
             $"Possible data damage: {Plural(damaged.Length, "pg")} inconsistent",
             [.. damaged.Select(Describe)],
-            "pg list-inconsistent PG tells which objects and copies; pg repair PG replaces what is certainly bad; "
+            "'storage pg list-inconsistent PG' tells which objects and copies; 'storage pg repair PG' replaces what "
+                + "is certainly bad; "
                 + "where no copy is certain, choose one with --trust"
         );
         PgView[] tooFull = [.. views.Where(view => view.Is("backfill_toofull"))];
@@ -405,7 +410,7 @@ public static class HealthReport
             HealthCodes.PgBackfillFull,
             $"{Plural(tooFull.Length, "pg")} cannot be filled: an osd is too full",
             [.. tooFull.Select(Describe)],
-            "delete data, add OSDs, or move data by reweight; osd df shows which osd is at the limit"
+            "delete data, add OSDs, or move data by reweight; 'storage osd df' shows which osd is at the limit"
         );
         PgView[] recoveryFull = [.. views.Where(view => view.Is("recovery_toofull"))];
         Add(
@@ -413,7 +418,8 @@ public static class HealthReport
             HealthCodes.PgRecoveryFull,
             $"{Plural(recoveryFull.Length, "pg")} cannot recover: an osd is too full",
             [.. recoveryFull.Select(Describe)],
-            "delete data, add OSDs, or raise mon_osd_backfillfull_ratio; osd df shows which osd is at the limit"
+            "delete data, add OSDs, or raise mon_osd_backfillfull_ratio; 'storage osd df' shows which osd is at the "
+                + "limit"
         );
         PgView[] unfound = [.. views.Where(view => view.Report is { UnfoundObjects: > 0 })];
         Add(
@@ -422,8 +428,9 @@ public static class HealthReport
             $"{unfound.Sum(view => view.Report!.UnfoundObjects)} objects have "
                 + (PartsOf(unfound) == "copies" ? "no known copy" : "no known copy or too few shards"),
             [.. unfound.Select(view => $"pg {view.Group}: {view.Report!.UnfoundObjects} unfound")],
-            "pg query tells which OSDs may have them: start those; only when they are gone for good, osd lost and "
-                + "then pg mark-unfound-lost"
+            "'storage pg query PG' tells which OSDs may have them: start those; only when they are gone for good, run "
+                + "'storage osd lost N --yes-i-really-mean-it' and then 'storage pg mark-unfound-lost PG revert "
+                + "--yes-i-really-mean-it'"
         );
         PgView[] lost = [.. views.Where(view => view.Report is { LostObjects: > 0 })];
         Add(
@@ -492,13 +499,19 @@ public static class HealthReport
             atQuota + (atQuota.Length > 0 && onFull.Length > 0 ? "; " : "") + onFull,
             [.. full.Select(Describe), .. stopped],
             stopped.Length == 0
-                ? "raise the quota (pool set) or delete data, such as snapshots; then mount again any guest's file "
+                ? "raise the quota ('storage pool set POOL quota_bytes SIZE', or quota_objects) or delete data, such "
+                    + "as snapshots; then mount again any guest's file "
                     + "system that has shut down"
                 : (
                     areOnlyDatabasesFull
                         ? $"see {HealthCodes.OsdDatabaseFull}"
                         : $"delete data or add OSDs, see {HealthCodes.OsdFull}"
-                ) + (full.Length > 0 ? "; raise the quota (pool set)" : ""),
+                )
+                    + (
+                        full.Length > 0
+                            ? "; raise the quota ('storage pool set POOL quota_bytes SIZE', or quota_objects)"
+                            : ""
+                    ),
             isError: stopped.Length > 0
         );
         PoolInfo[] near =
@@ -510,7 +523,7 @@ public static class HealthReport
             HealthCodes.PoolNearFull,
             $"{Plural(near.Length, "pool")} near quota",
             [.. near.Select(Describe)],
-            "raise the quota (pool set) or delete data"
+            "raise the quota ('storage pool set POOL quota_bytes SIZE', or quota_objects) or delete data"
         );
         string Describe(PoolInfo pool) =>
             $"pool '{pool.Name}' holds {usage.GetValueOrDefault(pool.Id).Bytes} "
@@ -524,7 +537,7 @@ public static class HealthReport
             HealthCodes.PoolNoRedundancy,
             $"{Plural(single.Length, "pool")} without redundancy",
             [.. single.Select(pool => $"pool '{pool.Name}' has size {pool.Size}")],
-            "set the size to 2 or more, unless the data may be lost"
+            "run 'storage pool set POOL redundancy 3', unless the data may be lost"
         );
     }
 
@@ -579,7 +592,9 @@ public static class HealthReport
                     + $"{advice.Wanted}{(advice.Note.Length > 0 ? $" ({advice.Note})" : "")}"
                 ),
             ],
-            "raise pg_num (pool set), or let the monitors do it (pool set POOL pg_autoscale_mode on)"
+            "run 'storage pool set POOL pg_num COUNT' with at most 16 times the present number, or let the monitors "
+                + "do it ('storage pool set POOL "
+                + "pg_autoscale_mode on')"
         );
     }
 

@@ -13,6 +13,15 @@ internal static class HealthSubjects
     /// <summary>The beginning of a line that names its thing.</summary>
     public static string Of(string line)
     {
+        // Each retry of a piece of work is another job, so the work is the thing: job 1-a (backup vms/db to far): why
+        if (
+            line.Split(' ', 3) is ["job", _, ['(', ..] rest]
+            && rest.IndexOf("): ", StringComparison.Ordinal) is > 0 and var end
+        )
+        {
+            return $"job {rest[..(end + 1)]}";
+        }
+
         string[] words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
         int count = 0;
         while (count < words.Length)

@@ -22,6 +22,21 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
     /// <summary>A line for each change of a volume that has stopped half-way.</summary>
     public IReadOnlyList<string> UnfinishedVolumes { get; init; } = [];
 
+    /// <summary>Whether every schedule that has missed a run has done so with the error of a job that has failed.
+    /// </summary>
+    internal bool AreMissedBecauseOfJobs =>
+        Missed.All(missed =>
+            Failed.Any(job =>
+                job.Split("): ", 2) is [_, [_, ..] error] && missed.EndsWith(error, StringComparison.Ordinal)
+            )
+        );
+
+    // One line for the jobs that have tried the same work.
+    private static string Join(string[] tries) =>
+        tries.Length == 1
+            ? tries[0]
+            : $"{tries[^1]} (other tries: {CauseText.Join(tries[..^1].Select(line => line.Split(' ')[1]))})";
+
     internal void Judge(List<HealthFinding> findings)
     {
         HealthReport.Add(
@@ -51,7 +66,7 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
             findings,
             HealthCodes.JobFailed,
             "jobs have failed at gateways",
-            [.. Failed],
+            [.. Failed.GroupBy(HealthSubjects.Of, (_, tries) => Join([.. tries]))],
             "repeat the request, or end this warning with 'storage job cancel JOB'; it ends by itself after a day"
         );
         HealthReport.Add(

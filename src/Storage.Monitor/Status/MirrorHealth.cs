@@ -46,7 +46,7 @@ public sealed record MirrorHealth(
             HealthCodes.MirrorSplit,
             $"{HealthReport.Plural(Split.Count, "mirror")} written to at both sites",
             [.. Split],
-            "at the site that is to give way: 'storage mirror demote', then 'storage mirror resync'"
+            "at the site that is to give way: 'storage mirror demote NAME', then 'storage mirror resync NAME'"
         );
         HealthReport.Add(findings, HealthCodes.MirrorFailing, "mirroring fails", [.. Failing], Look);
     }

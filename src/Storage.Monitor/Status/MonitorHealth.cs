@@ -33,8 +33,8 @@ internal static class MonitorHealth
             HealthCodes.MonStoreDamaged,
             $"{HealthReport.Plural(damaged.Length, "mon")} with damaged files, which the next start needs",
             damaged,
-            "do not restart it. Add a monitor on a sound disk ('storage mon add'), and then remove this one ('storage "
-                + "mon rm')"
+            "do not restart it. Add a monitor on a sound disk ('storage mon add NAME'), and then remove this one "
+                + "('storage mon rm NAME')"
         );
         string[] forked =
         [
@@ -48,7 +48,7 @@ internal static class MonitorHealth
             $"{HealthReport.Plural(forked.Length, "mon")} with another history",
             forked,
             $"start all OSDs. If {HealthCodes.MonStateOld} appears, follow it. Otherwise stop the monitor, "
-                + "remove it (mon rm), and add a new one"
+                + "remove it ('storage mon rm NAME'), and add a new one"
         );
 
         void Add(HealthCode code, MonitorAilments ailments, string state, string remedy)

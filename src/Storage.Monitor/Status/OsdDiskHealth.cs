@@ -15,11 +15,13 @@ internal static class OsdDiskHealth
     /// <param name="findings">Where to.</param>
     /// <param name="map">The newest map.</param>
     /// <param name="statistics">What OSDs reported.</param>
+    /// <param name="records">The monitors' records.</param>
     /// <param name="hostOf">Names an OSD's host; null if it has none.</param>
     public static void Judge(
         List<HealthFinding> findings,
         ClusterMap map,
         ClusterStatistics statistics,
+        Core.MonitorRecords records,
         Func<OsdId, string?> hostOf
     )
     {
@@ -29,13 +31,18 @@ internal static class OsdDiskHealth
         JudgeDisks(findings, reports, OnHost);
         JudgeMemory(findings, map, reports, OnHost);
         Sickness.SickDiskHealth.Judge(findings, statistics.Sick, OnHost);
-        OsdStatistics[] damaged = [.. reports.Where(one => one.Faults.Damage.Length > 0)];
+        (OsdId Osd, string Damage)[] damaged =
+        [
+            .. map
+                .Osds.Select(osd => (osd.Id, Damage: StoreDamage.Of(osd, statistics, records)))
+                .Where(one => one.Damage.Length > 0),
+        ];
         HealthReport.Add(
             findings,
             HealthCodes.OsdStoreDamaged,
             $"{HealthReport.Plural(damaged.Length, "osd")} with damaged files, which the next start needs "
                 + $"({CauseText.Join(damaged.Select(one => one.Osd.ToString()))})",
-            [.. damaged.Select(one => $"{one.Osd}{OnHost(one.Osd)}: {one.Faults.Damage}")],
+            [.. damaged.Select(one => $"{one.Osd}{OnHost(one.Osd)}: {one.Damage}")],
             "do not restart it while it runs. If other OSDs can take its data, move that away ('storage osd out N'). "
                 + "Then make it anew ('storage osd replace N --device DISK --wipe'), one OSD at a time"
         );
@@ -70,7 +77,7 @@ internal static class OsdDiskHealth
             HealthCodes.OsdDatabaseLow,
             $"{HealthReport.Plural(low.Length, "osd")} with little room for the database",
             [.. low.Select(Describe)],
-            MakeRoom + "move data away now ('storage osd reweight')"
+            MakeRoom + "move data away now ('storage osd reweight N 0.9')"
         );
         OsdStatistics[] full = [.. reports.Where(one => one.Database?.State == DatabaseState.Exhausted)];
         bool fails = full.Any(Refuses);
@@ -83,7 +90,7 @@ internal static class OsdDiskHealth
                 .. full.Select(one =>
                     Describe(one)
                     + (
-                        Refuses(one) ? "; it refuses new data, and has to stay up (see 'storage osd ok-to-stop')"
+                        Refuses(one) ? "; it refuses new data, and has to stay up (see 'storage osd ok-to-stop N')"
                         : map.IsUp(one.Osd) ? "; it is marked down when the other copies can go on"
                         : "; it is down, and comes back by itself when it has room and its process runs"
                     )
@@ -151,7 +158,8 @@ internal static class OsdDiskHealth
             HealthCodes.OsdDiskFailing,
             $"{HealthReport.Plural(failing.Length, "disk")} failing, by SMART",
             failing,
-            "mark its OSDs out ('storage osd out') while it still reads, and replace it ('storage osd replace'); "
+            "mark its OSDs out ('storage osd out N') while it still reads, and replace it ('storage osd replace N "
+                + "--device DISK'); "
                 + "'smartctl --all DEVICE' on the host tells more"
         );
     }

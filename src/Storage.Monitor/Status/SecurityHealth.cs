@@ -44,7 +44,8 @@ internal static class SecurityHealth
             .. all.Where(entity => Left(entity) <= TimeSpan.Zero && entity.Rights.Role != EntityRole.Client)
                 .Select(Describe),
         ];
-        const string Remedy = "run 'storage auth renew' where it is used, or 'storage auth rm' if it is not any more";
+        const string Remedy =
+            "run 'storage auth renew' where it is used, or 'storage auth rm NAME' if it is not any more";
         HealthReport.Add(
             findings,
             HealthCodes.CertificateExpiring,

@@ -1,5 +1,5 @@
-# Each rule names a cause, and keeps quiet where another one has named it. 'storage health mute' silences those that
-# come from health checks.
+# Each rule names a cause, and keeps quiet where another one has named it. 'storage health mute CODE' silences
+# those that come from health checks.
 groups:
   - name: storage
     interval: 5s
@@ -34,7 +34,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.osd }} has failed, or is cut off"
-          description: Look at the daemon and its node; if the disk is dead, run 'storage osd replace'.
+          description: Look at the daemon and its node; if the disk is dead, run 'storage osd replace N --device DISK'.
       - alert: StorageGatewayDown
         expr: >
           max by (cluster, gateway) (storage_gateway_up + storage_gateway_stopped) == 0
@@ -43,7 +43,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Gateway {{ $labels.gateway }} has failed, or is cut off"
-          description: Start it. If it is gone for good, run 'storage gateway rm'.
+          description: Start it. If it is gone for good, run 'storage gateway rm NAME'.
       - alert: StorageTargetsOnOnePath
         expr: >
           max by (cluster, protocol) (storage_target_portals_up == 1 and storage_target_portals > 1
@@ -76,13 +76,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "PGs of pool {{ $labels.pool }} have too few copies or shards to serve"
-          description: "'storage health --detail' names them, 'storage pg query' the OSDs that they wait for."
+          description: "'storage health --detail' names them, 'storage pg query PG' the OSDs that they wait for."
       - alert: StorageWritesWait
         expr: sum by (cluster, pool) (storage_pool_pgs_in_state{state="readonly"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "PGs of pool {{ $labels.pool }} have enough shards to read, and too few to write"
-          description: "Start the OSDs that 'storage pg query' names, or mark them out so that others get their shards."
+          description: "Start the OSDs that 'storage pg query PG' names, or mark them out to rebuild their shards."
       - alert: StorageClientsWait
         expr: >
           storage_gateway_longest_wait_seconds > 6
@@ -103,7 +103,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.daemon }} takes {{ $value | humanizeDuration }}, far longer than others"
-          description: All writes to its PGs wait for it. Compare with 'storage osd perf'; 'storage osd out' ends that.
+          description: All writes to its PGs wait for it. See 'storage osd perf'; 'storage osd out N' ends that.
       - alert: StorageDiskSick
         expr: max by (cluster, code) (storage_health_check{code=~"OSD_DISK_(HUNG|SLOW|ERRORS)"}) > 0
         labels: {severity: warning}
@@ -140,7 +140,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The file system of a share is damaged
-          description: "'storage health --detail' names the share, and 'storage share check' tells what is damaged."
+          description: "'storage health --detail' names the share, and 'storage share check NAME' the damage."
       - alert: StorageFull
         expr: max by (cluster) (storage_health_check{code=~"OSD_FULL|POOL_FULL"}) > 0
         labels: {severity: critical}
@@ -165,7 +165,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Pool {{ $labels.pool }} has moved three times its fast tier's content up within a day"
-          description: "Its hot data does not fit into that tier. 'storage pool heat' tells what more flash brings."
+          description: "Its hot data does not fit that tier. 'storage pool heat POOL' tells what more flash brings."
       - alert: StorageNotVerified
         expr: >
           max by (cluster) (storage_pgs_unverified) > 0

@@ -80,6 +80,53 @@ public sealed class OperatorAdviceTests : IDisposable
     }
 
     [Fact]
+    public void AMutedCauseIsOneLineAndHidesNoCheckThatAnotherCauseHasToo()
+    {
+        var health = new HealthReply
+        {
+            Status = HealthStatus.Warn,
+            Headline = "osd.1 is down",
+            Checks =
+            {
+                new HealthCheck { Code = "OSD_DOWN" },
+                new HealthCheck { Code = "MON_DOWN", Muted = true },
+            },
+            Causes =
+            {
+                new HealthCause
+                {
+                    Id = "osd.1",
+                    What = "osd.1 is down",
+                    NextStep = "start it",
+                    Codes = { "OSD_DOWN" },
+                },
+                new HealthCause
+                {
+                    Id = "host/h3",
+                    What = "h3 is down",
+                    HasMute = true,
+                    Muted = true,
+                    Critical = true,
+                    Codes = { "OSD_DOWN", "MON_DOWN" },
+                },
+            },
+        };
+
+        Assert.Equal(" osd.1 is down (muted: host/h3)", HealthLines.First(health));
+        Assert.Equal(
+            [
+                "    what to do: start it",
+                "    OSD_DOWN",
+                "h3 is down (muted; 'storage health unmute host/h3' ends that)",
+            ],
+            HealthLines.Rest(health, check => [check.Code], health.Headline)
+        );
+        Assert.False(Storage.Nodes.Administration.HealthNames.IsCriticalWarning(health.Status, health.Causes));
+        health.Causes[0].Critical = true;
+        Assert.True(Storage.Nodes.Administration.HealthNames.IsCriticalWarning(health.Status, health.Causes));
+    }
+
+    [Fact]
     public void ARebuildDoesNotPromiseANewRecoveryFile() =>
         Assert.DoesNotContain(
             "new",

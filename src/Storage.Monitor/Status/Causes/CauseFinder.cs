@@ -31,7 +31,8 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
 
     /// <summary>Completes the causes that daemons have.</summary>
     /// <param name="unixMilliseconds">Now.</param>
-    public void Complete(long unixMilliseconds)
+    /// <param name="jobs">What is known of jobs and schedules.</param>
+    public void Complete(long unixMilliseconds, JobHealth jobs)
     {
         ExplainByDaemons();
         ILookup<OsdId, Cause> byOsd = causes
@@ -60,6 +61,11 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
             {
                 Array.ForEach(row[1..], code => cause.Explains(findings[code]));
             }
+        }
+
+        if (findings[HealthCodes.JobFailed] is { } failed && jobs.AreMissedBecauseOfJobs)
+        {
+            Own(failed).Explains(findings[HealthCodes.ScheduleMissed]);
         }
 
         foreach (HealthFinding finding in findings.All)

@@ -37,9 +37,9 @@ internal sealed class CauseText(ClusterMap map, QuorumView quorum, PoolStates st
             .ToLookup(harm => harm.Value, harm => map.FindPool(harm.Key)!);
         string[] felt =
         [
-            .. Tell(DataState.Unavailable, hit => $"reads and writes to {Users(hit)} wait"),
-            .. Tell(DataState.ReadOnly, hit => $"writes to {Users(hit)} wait"),
-            .. Tell(DataState.Full, hit => $"writes to {Users(hit)} fail if they need new space"),
+            .. Tell(DataState.Unavailable, hit => Suffer("reads and writes", hit, "wait")),
+            .. Tell(DataState.ReadOnly, hit => Suffer("writes", hit, "wait")),
+            .. Tell(DataState.Full, hit => Suffer("writes", hit, "fail if they need new space")),
             .. Tell(DataState.Damaged, hit =>
                 $"some data in {Names(hit)} "
                 + (hit.All(pool => states.IsOnlyOutdated(pool.Id)) ? "is out of date" : "cannot be read")
@@ -64,26 +64,28 @@ internal sealed class CauseText(ClusterMap map, QuorumView quorum, PoolStates st
             .Select(harm => map.FindPool(harm.Key)!)
             .FirstOrDefault(pool => pool.Tiering is null && pool.MinSize > pool.Layout?.DataShards)
             is { Layout.DataShards: var least } coded
-            ? $"; meanwhile 'storage pool set {coded.Name} min_size {least}' offers writes without redundancy"
+            ? $"; meanwhile 'storage pool set {coded.Name} min_size {least} --yes-i-really-mean-it' offers "
+                + "writes without redundancy"
             : "";
 
     private static string Names(PoolInfo[] pools) =>
         $"{(pools.Length == 1 ? "pool" : "pools")} {Join(pools.Select(pool => pool.Name))}";
 
-    private string Users(PoolInfo[] pools)
+    // Pools of different uses are counted first, so that the verb comes before the lists.
+    private string Suffer(string requests, PoolInfo[] pools, string verb)
     {
-        PoolInfo[] ofVolumes = [.. pools.Where(pool => VolumesIn(pool) > 0)],
-            ofBuckets = [.. pools.Except(ofVolumes).Where(ProtectedPools.IsOfS3)],
-            others = [.. pools.Except(ofVolumes).Except(ofBuckets)];
-        string?[] parts =
-        [
-            ofVolumes.Length == 0
-                ? null
-                : $"{HealthReport.Plural(ofVolumes.Sum(VolumesIn), "volume")} in {Names(ofVolumes)}",
-            others.Length == 0 ? null : Names(others),
-            ofBuckets.Length == 0 ? null : $"the buckets in {Names(ofBuckets)}",
-        ];
-        return string.Join(" and to ", parts.OfType<string>());
+        string volumes = HealthReport.Plural(pools.Sum(VolumesIn), "volume");
+        int ofVolumes = pools.Count(pool => VolumesIn(pool) > 0),
+            ofBuckets = pools.Count(pool => VolumesIn(pool) == 0 && ProtectedPools.IsOfS3(pool));
+        string users = Join([
+            .. ofVolumes > 0 ? [volumes] : (string[])[],
+            .. ofBuckets > 0 ? ["S3 buckets"] : (string[])[],
+        ]);
+        return ofVolumes == pools.Length ? $"{requests} to {volumes} in {Names(pools)} {verb}"
+            : ofBuckets == pools.Length ? $"{requests} to the buckets in {Names(pools)} {verb}"
+            : users.Length == 0 ? $"{requests} to {Names(pools)} {verb}"
+            : $"{requests} to {pools.Length} pools {verb} ({Join(pools.Select(pool => pool.Name))}), which affects "
+                + $"{users}";
     }
 
     private int VolumesIn(PoolInfo pool) => quorum.Contents.Volumes.GetValueOrDefault(pool.Id);

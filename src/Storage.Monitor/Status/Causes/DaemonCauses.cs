@@ -231,7 +231,7 @@ internal sealed class DaemonCauses(
         string start =
             map.Security.Entities.Values.Any(entity => entity.Rights.IsNode)
                 ? $"run 'storage node start' on {first.Host ?? "its node"}"
-            : isGateway ? "start it again ('storage daemon start')"
+            : isGateway ? "start it again ('storage daemon ls' names it for 'storage daemon start NAME')"
             : $"start it again ('storage daemon start {string.Join(' ', daemons.Select(daemon => daemon.Name))}')";
         Add(
             !several ? first.Name : $"{(isGateway ? "gateways" : "osds")}/{first.Host}",

@@ -42,7 +42,7 @@ internal sealed class DaemonPlaces
             select new PlacedDaemon(osd.Id.ToString(), HostOf(osd.Id), absence)
             {
                 Osd = osd,
-                Since = quorum.UnixMilliseconds - (quorum.ClockMilliseconds - state.DownSince(osd.Id)) ?? 0,
+                Since = SinceOf(osd, state, quorum),
                 IsAlive = osd.IsUp || (statistics.Sick.Find(osd.Id) is not null && statistics.IsReporting(osd.Id, now)),
             },
         ];
@@ -60,7 +60,7 @@ internal sealed class DaemonPlaces
             let address = map.Monitors.FirstOrDefault(monitor => monitor.Name == name)?.Address.Host
             select new PlacedDaemon(
                 "mon." + name,
-                HostAt(address),
+                IsHost(name) ? name : HostAt(address),
                 quorum.InQuorum.Contains(name) ? null : HealthCodes.MonDown
             ),
             .. from gateway in GatewayRecord.AllOf(map)
@@ -68,7 +68,7 @@ internal sealed class DaemonPlaces
             let address = gateway.Address[..Math.Max(0, gateway.Address.LastIndexOf(':'))].Trim('[', ']')
             select new PlacedDaemon(
                 gateway.Name,
-                HostAt(address) ?? gateway.Host,
+                IsHost(gateway.Host) ? gateway.Host : HostAt(address) ?? gateway.Host,
                 gateway.State == GatewayState.Up ? null : HealthCodes.GatewayDown
             )
             {
@@ -86,6 +86,14 @@ internal sealed class DaemonPlaces
             }
         }
 
+        // A name is surer than an address: OSDs that have not run since a move of all nodes have their old ones.
+        bool IsHost(string name) =>
+            _osdsByHost.Contains(name)
+            || (map.Security.Entities.ContainsKey(Entity.NodePrefix + name) && !IsCalledOtherwise(name));
+
+        bool IsCalledOtherwise(string node) =>
+            map.Security.Entities[Entity.NodePrefix + node].Addresses.Any(address => hostsAt[address].Any());
+
         string? HostAt(string? address) => hostsAt[address].ToArray() is [var only] ? only : null;
     }
 
@@ -99,9 +107,16 @@ internal sealed class DaemonPlaces
     /// <returns>The place's CRUSH type and name; null if the daemon is down by itself.</returns>
     public (string Type, string Name)? FindDeadPlace(PlacedDaemon daemon)
     {
-        if (daemon.Host is not { } host || IsAlive(host) || _osdsByHost[host].FirstOrDefault() is not { } osd)
+        if (daemon.Host is not { } host || IsAlive(host))
         {
             return null;
+        }
+
+        if (_osdsByHost[host].FirstOrDefault() is not { } osd)
+        {
+            // The gateways of a machine are one cause anyway, and their remedy is another.
+            bool hasMonitor = _byHost[host].Any(one => one.Absence == HealthCodes.MonDown);
+            return hasMonitor && _byHost[host].Count() > 1 ? ("host", host) : null;
         }
 
         (string Type, string Name)? place =
@@ -117,6 +132,12 @@ internal sealed class DaemonPlaces
 
         return place;
     }
+
+    // The common clock stands still while no monitor runs, so by it alone a time before a shutdown would be late.
+    private static long SinceOf(OsdInfo osd, MapState state, QuorumView quorum) =>
+        quorum.UnixMilliseconds - (quorum.ClockMilliseconds - state.DownSince(osd.Id)) is { } latest
+            ? Math.Min(latest, state.TimeOf(osd.DownAt) ?? latest)
+            : 0;
 
     private bool IsAlive(string host) => _byHost[host].Any(daemon => daemon.IsAlive);
 

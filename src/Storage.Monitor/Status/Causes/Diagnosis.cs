@@ -36,7 +36,7 @@ public sealed record Diagnosis(string Headline, IReadOnlyList<Cause> Causes, IRe
         var places = new DaemonPlaces(map, state, statistics, quorum, now);
         var findings = new Findings(raised, places);
         List<Cause> found = new DaemonCauses(map, statistics, places, findings, text).Find();
-        new CauseFinder(map, states, findings, found).Complete(quorum.UnixMilliseconds);
+        new CauseFinder(map, states, findings, found).Complete(quorum.UnixMilliseconds, quorum.Jobs);
         found.ForEach(cause => cause.Effect = text.Effect(cause.Pools));
         found.FindAll(Stops).ForEach(cause => cause.NextStep += text.WayToWrite(cause.Pools));
         CauseMute.Apply(state.Records, found);

@@ -1,3 +1,4 @@
+using System.Text;
 using Storage.Cluster;
 
 namespace Storage.Monitor.Status;
@@ -44,14 +45,22 @@ internal sealed class Findings(IReadOnlyList<HealthFinding> all, DaemonPlaces pl
         bool isTold =
             DaemonsOf(finding).Any()
             || !ThingsOf(finding).Any()
-            || finding.Is(HealthCodes.OsdMapFlags, HealthCodes.DaemonCrashing);
+            || finding.Is(HealthCodes.OsdMapFlags, HealthCodes.DaemonCrashing, HealthCodes.MonTooFew);
         return names.Length > 0 ? $"{finding.Summary} ({CauseText.Join(names)})"
             : isTold ? finding.Summary
             : $"{finding.Summary} ({Shorten(finding.Affected[0])}{more})";
     }
 
-    private static string Shorten(string text) =>
-        text.Length <= 160 ? text : string.Concat(text.EnumerateRunes().Take(160)) + "…";
+    // A line begins with its thing, and an error ends with its remedy. So only the middle of a very long one goes.
+    private static string Shorten(string text)
+    {
+        const int Head = 300,
+            Tail = 700;
+        Rune[] letters = [.. text.EnumerateRunes()];
+        return letters.Length <= Head + Tail
+            ? text
+            : $"{string.Concat(letters[..Head])} … {string.Concat(letters[^Tail..])}";
+    }
 
     private static IEnumerable<string> SubjectsOf(HealthFinding finding) =>
         finding.Affected.Select(HealthSubjects.Of).Distinct();
