@@ -218,6 +218,12 @@ public static class FormatLevel
     /// gateways would leave the second place stale, and pass over the mark.</summary>
     public const byte S3SecondPlaces = NamedLosses;
 
+    /// <summary>Monitors keep the crashes of daemons, which older ones would not trim.</summary>
+    public const byte Crashes = NamedLosses;
+
+    /// <summary>A whole cause of ill health may be muted; older monitors would neither obey nor end that.</summary>
+    public const byte CauseMutes = NamedLosses;
+
     /// <summary>Monitors tell each other and a cloned daemon whom they refuse; older daemons would hang up.</summary>
     public const byte RefusedDaemons = NamedLosses;
 

@@ -24,7 +24,7 @@ internal static class CrashReporter
 
             try
             {
-                if (context.Map() is { Level: >= FormatLevel.NamedLosses } map)
+                if (context.Map() is { Level: >= FormatLevel.Crashes } map)
                 {
                     using AdminClient admin = MapAdmin.Connect(
                         map.Monitors.Select(monitor => monitor.AdminAddress.ToString()),

@@ -21,6 +21,14 @@ public sealed class AlertRuleTests
     }
 
     [FactWith("promtool")]
+    public async Task ADaemonThatKeepsCrashingIsReportedUntilThatIsAcknowledged()
+    {
+        const string Check = """storage_health_check{cluster="c",code="DAEMON_CRASHING"}""";
+        await ExpectAsync("DaemonKeepsCrashing", fires: true, (Check, "0 0 0 0 1"));
+        await ExpectAsync("DaemonKeepsCrashing", fires: false, (Check, "0 1 1 1 0"));
+    }
+
+    [FactWith("promtool")]
     public async Task PgsAreReportedOnceTheyAreUnavailableForTwoScrapes()
     {
         const string Peered = """storage_pool_pgs_in_state{cluster="c",pool="p",state="peered"}""";

@@ -120,6 +120,7 @@ public sealed class ClusterFixture : IAsyncLifetime
         }
 
         await WaitHealthyAsync();
+        await Admin.CrashAcknowledgeAsync(new()); // or this test's first kill could be the third of the day
     }
 
     /// <summary>Has all damage found and repaired, and the repairs forgotten, so that no later test meets them. No OSD

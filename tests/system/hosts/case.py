@@ -85,6 +85,8 @@ class HostsCase(unittest.TestCase):
         def is_well():
             done = subprocess.run(self.enter(host, "storage status --json"), capture_output=True, text=True)
             status = json.loads(done.stdout) if done.returncode == 0 else None
+            if status and any(check["code"] == "DAEMON_CRASHING" for check in status["checks"]):
+                self.on(host, "storage health crashes --acknowledge")  # the kills and power cuts are the tests' own
             return (
                 status
                 and {check["code"] for check in status["checks"]} <= set(but)

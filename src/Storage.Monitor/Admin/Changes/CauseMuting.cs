@@ -19,7 +19,7 @@ internal sealed class CauseMuting(MapLeader leader, Func<QuorumView> quorum, Fun
         IReadOnlyList<Cause> causes = Watch.FindCauses(quorum(), clock());
         string id = Resolve(request.Cause, request.Code, [.. causes.Select(cause => cause.Id)]);
         Cause cause = causes.First(cause => cause.Id == id);
-        if (leader.Map!.Level < FormatLevel.NamedLosses)
+        if (leader.Map!.Level < FormatLevel.CauseMutes)
         {
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,

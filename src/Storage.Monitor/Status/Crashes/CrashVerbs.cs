@@ -48,7 +48,7 @@ internal sealed class CrashVerbs(MapLeader leader, MapState state, Func<long> un
     {
         ClusterMap map = draft.Base;
         string daemon = request.Daemon;
-        if (map.Level < FormatLevel.NamedLosses)
+        if (map.Level < FormatLevel.Crashes)
         {
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,
