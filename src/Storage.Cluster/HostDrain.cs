@@ -56,6 +56,6 @@ public sealed record HostDrain(string Host, long SinceUnixMilliseconds, IReadOnl
     /// <summary>The weights that an OSD had.</summary>
     /// <param name="Osd">The OSD.</param>
     /// <param name="Crush">Its CRUSH weight, in 16.16 fixed point.</param>
-    /// <param name="Reweight">Its <see cref="OsdInfo.Weight"/> when it runs; 0 if an operator had marked it out.</param>
+    /// <param name="Reweight">Its <see cref="OsdInfo.Weight"/> while it runs; 0 if it was marked out by hand.</param>
     public readonly record struct Weights(OsdId Osd, uint Crush, uint Reweight);
 }

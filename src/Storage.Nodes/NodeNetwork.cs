@@ -41,8 +41,8 @@ public static class NodeNetwork
         && folder is not null
         && NodeFile.TryRead(folder) is { } node
         && ListenAddresses.IsMissing(node.Bind)
-            ? $"\nThis machine no longer has the address {node.Bind} of node {node.Name}. Give it back, or run 'storage "
-                + $"join --address NEW'. {ReaddressAdvice}."
+            ? $"\nThis machine no longer has the address {node.Bind} of node {node.Name}. Give it back, or run "
+                + $"'storage join --address NEW'. {ReaddressAdvice}."
             : "";
 
     /// <summary>Tries the way to all daemons, and asks what the OSDs have found in the second network. Only they know

@@ -159,6 +159,27 @@ public sealed class HostMaintenanceTests
         );
     }
 
+    [Theory]
+    [InlineData("node", "On a node that has a monitor, add --lower-min-size")]
+    [InlineData("monitor", "\n  Add --lower-min-size")]
+    public void ALowerMinSizeIsOfferedOnlyWhereItIsAllowed(string rights, string advice)
+    {
+        Create(isCoded: true);
+        var node = new Entity("node.host1", Capabilities.Parse(rights), ["key"]);
+        _cluster.Core.Change(draft => draft.Security = (draft.Security with { Mode = NetworkMode.Mixed }).With(node));
+        MapLeader leader = _cluster.Core.Leader;
+        var forecast = new Maintenance.MaintenanceForecast(
+            _cluster.Map,
+            [.. leader.Statistics.Views(_cluster.Map, _cluster.Core.Now, leader.Policy.StaleAfter)],
+            _cluster.Core.Quorum(),
+            "host1"
+        );
+
+        string text = forecast.Explain("harm", new MapDraft(_cluster.Map, 0, 0), new Principal(node.Name, "key"));
+
+        Assert.Contains(advice, text, StringComparison.Ordinal);
+    }
+
     private void Create(bool isCoded = false)
     {
         PoolCreateRequest request = isCoded

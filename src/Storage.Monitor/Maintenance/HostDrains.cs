@@ -65,8 +65,8 @@ internal static class HostDrains
                     $"host {drain.Host}: since {CauseText.Time(drain.SinceUnixMilliseconds, unixMilliseconds)}"
                 ),
             ],
-            $"if the removal no longer runs, finish it with 'storage node rm {host}'; 'storage node rm {host} --cancel' "
-                + "keeps the host"
+            $"if the removal no longer runs, finish it with 'storage node rm {host}'; 'storage node rm {host} "
+                + "--cancel' keeps the host"
         );
     }
 

@@ -3,7 +3,8 @@ using Storage.Cluster;
 namespace Storage.Services;
 
 /// <summary>Names who has asked for a job or a schedule, so that a gateway can check the rights later. Root on
-/// a node is an administrator, whose work belongs to the cluster: the node's name only tells where it was typed.</summary>
+/// a node is an administrator, whose work belongs to the cluster: the node's name only tells where it was typed.
+/// </summary>
 internal static class Submitters
 {
     /// <summary>The identity's name; empty for a caller without one. Such a caller may do everything.</summary>

@@ -127,19 +127,12 @@ public sealed class MirroringService(ServiceContext context)
         );
 
     /// <summary>Closes the volumes for clients, so that the peer can be promoted.</summary>
-    public async Task<MirrorResults> DemoteAsync(
+    public Task<MirrorResults> DemoteAsync(
         DemoteMirrorRequest request,
         Caller caller,
         CancellationToken cancellation
-    )
-    {
-        using (MirrorSession session = await MirrorSession.OpenAsync(context, caller, cancellation))
-        {
-            (MirrorRecord[] mirrors, _) = await session.FindMirrorsAsync(request.Name, cancellation);
-            await caller.BeforeDemotionAsync(context.Store, mirrors, cancellation);
-        }
-
-        return await ChangeEachAsync(
+    ) =>
+        ChangeEachAsync(
             request.Name,
             async (admin, mirror) =>
             {
@@ -149,7 +142,6 @@ public sealed class MirroringService(ServiceContext context)
             caller,
             cancellation
         );
-    }
 
     /// <summary>Lets a demoted site follow the other after a forced failover.</summary>
     public Task<MirrorResults> ResyncAsync(

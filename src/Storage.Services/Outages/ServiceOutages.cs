@@ -2,7 +2,6 @@ using System.Net;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Coding;
-using Storage.Mirror;
 using Storage.S3.Users;
 using Storage.Volumes;
 
@@ -157,29 +156,6 @@ internal static class ServiceOutages
                         OpenVolumes.Join([.. addition.FindChangedHosts(record)])
                     )
                     : null,
-            cancellation
-        );
-
-    /// <summary>Before the volumes of mirrors are closed at this site.</summary>
-    public static Task BeforeDemotionAsync(
-        this Caller caller,
-        VolumeStore store,
-        IEnumerable<MirrorRecord> mirrors,
-        CancellationToken cancellation
-    ) =>
-        caller.AnnounceAsync(
-            store.Time,
-            async patience =>
-            {
-                var ids = mirrors.Where(one => one.Role == MirrorRole.Primary).Select(one => one.Id).ToHashSet();
-                string? users = await OpenVolumes.NameAsync(
-                    store,
-                    ids.Count == 0 ? [] : store.Client.Map!.VisiblePools,
-                    (volume, opener) => ids.Contains(volume.Mirror.Id) && opener is { Snapshot: 0, ClientCount: > 0 },
-                    patience
-                );
-                return Tell("clients would lose their volumes at this site", users);
-            },
             cancellation
         );
 

@@ -1,3 +1,4 @@
+using Grpc.Core;
 using Storage.Cluster;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
@@ -66,6 +67,22 @@ public sealed class LeavingNodeTests : IDisposable
             ["storage-mon@host3.lan.service", "storage-osd@3.service"],
             SystemdUnit.FindStrays(cluster, enabled).Select(unit => unit.Name)
         );
+    }
+
+    // The addresses are only tried as this machine's own; nothing is dialled.
+    [Theory]
+    [InlineData("192.0.2.77", StatusCode.DeadlineExceeded, true)]
+    [InlineData("192.0.2.77", StatusCode.Unavailable, true)]
+    [InlineData("192.0.2.77", StatusCode.NotFound, false)]
+    [InlineData("127.0.0.1", StatusCode.DeadlineExceeded, false)]
+    public void SilenceOnANodeWithoutItsAddressNamesTheWaysOut(string address, StatusCode code, bool isNamed)
+    {
+        new NodeFile("host1", address, address, 6800, [], new Dictionary<string, string>()).Write(_folder);
+
+        string hint = NodeNetwork.NameLostAddress(new RpcException(new Status(code, "")), _folder);
+
+        Assert.Equal(isNamed, hint.Contains("'storage cluster readdress", StringComparison.Ordinal));
+        Assert.Equal(isNamed, hint.Contains("'storage join --address", StringComparison.Ordinal));
     }
 
     [Fact]
