@@ -183,6 +183,14 @@ public static class FormatLevel
     /// </summary>
     public const byte ShareReceipts = NamedLosses;
 
+    /// <summary>Entries of the audit log name their command and its person's login, and monitors pass these on with a
+    /// request. Older ones would refuse both.</summary>
+    public const byte TypedCommands = NamedLosses;
+
+    /// <summary>Backup targets, S3 remotes and imports may have a certificate authority of their own, which older
+    /// gateways would not use.</summary>
+    public const byte StoreAuthorities = NamedLosses;
+
     /// <summary>Gateways bring back a schedule that a wrong clock has put off.</summary>
     public const byte SchedulesReturn = NamedLosses;
 

@@ -1,4 +1,5 @@
 using Grpc.Core;
+using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Rpc.Admin;
 using Storage.Security;
@@ -10,11 +11,13 @@ namespace Storage.Nodes;
 public static class NodeRefresh
 {
     /// <summary>Renews the certificate if that is due, follows a replacement of the authority, and writes down who the
-    /// monitors are. It changes the cluster map only in the first two cases.</summary>
+    /// monitors are. It changes the cluster map only in the first two cases. It also delivers the entries that wait
+    /// here for the audit log.</summary>
     public static async Task RunAsync(ClusterFile cluster, CancellationToken cancellation)
     {
         using AdminClient admin = cluster.ConnectAdmin(); // renews at half life
         await cluster.FollowMonitorsAsync(admin, cancellation);
+        await KeptAuditEntry.DeliverAllAsync(cluster, TimeSpan.FromSeconds(10));
         if (new IdentityFolder(cluster.Folder).Current is { } own && await IsBehindAsync(admin, own, cancellation))
         {
             await cluster.RenewAsync([], cancellation);

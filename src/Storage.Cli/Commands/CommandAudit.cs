@@ -1,138 +1,142 @@
 using System.CommandLine;
-using System.CommandLine.Parsing;
+using Grpc.Core;
+using Storage.Cluster;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Commands;
 
-/// <summary>Tells the audit log of a command that has worked on volumes, buckets or their users. Such a command goes
-/// to the OSDs itself, so no monitor sees what it does.</summary>
-internal static class CommandAudit
+/// <summary>Tells the audit log of one run of a command. The monitors record the calls that they get anyway, and learn
+/// with each whose it is; the command's own entry follows when it has ended.</summary>
+internal sealed class CommandAudit : IDisposable
 {
     // Each monitor whose machine is off takes two seconds of it.
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(12);
 
-    private static readonly string[] s_groups =
-    [
-        "volume",
-        "share",
-        "target",
-        "job",
-        "schedule",
-        "mirror",
-        "s3",
-        "lost",
-        "libvirt",
-        "bench",
-    ];
+    // For a command that may have stopped the monitors, or has failed for want of them.
+    private static readonly TimeSpan s_briefly = TimeSpan.FromSeconds(1);
 
-    // A command that is not listed counts as a change.
-    private static readonly string[] s_reads =
-    [
-        "hold", // with 'thaw', a part of a snapshot's work that must need no monitor
-        "thaw",
-        "ls",
-        "info",
-        "show",
-        "status",
-        "watch",
-        "usage",
-        "du",
-        "top",
-        "children",
-        "verify",
-        "attachments",
-        "attach-line",
-        "showmapped",
-        "hook", // libvirt waits for it, also while the monitors are away
-        "agent",
-    ];
+    private readonly ParseResult _parsed;
+    private readonly Invocation _run;
+    private readonly AuditEntry _begun;
+    private readonly bool _isLocal;
+    private KeptAuditEntry? _kept;
 
-    // These only show something unless an option says what to set.
-    private static readonly string[] s_showOrSet = ["qos", "cache", "reservations"];
-    private static readonly string[] s_neutral = ["--data", "--json", "--namespace"];
+    private CommandAudit(ParseResult parsed, Invocation run, AuditEntry begun) =>
+        (_parsed, _run, _begun, _isLocal) = (parsed, run, begun, CommandWords.IsLocal(begun.Action));
 
-    /// <summary>The entry for a command line, without its result; null if the command changes nothing.</summary>
-    /// <param name="parsed">The command line.</param>
-    /// <param name="reason">Why it has failed, which may quote a secret.</param>
-    public static AuditEntry? Describe(ParseResult parsed, string reason = "")
+    /// <summary>Begins a command's record, before it does anything.</summary>
+    /// <returns>Null for a command that the log does not have.</returns>
+    public static CommandAudit? Begin(ParseResult parsed, Invocation run)
     {
-        var path = new List<CommandResult>();
-        for (CommandResult at = parsed.CommandResult; at.Parent is CommandResult parent; at = parent)
-        {
-            path.Insert(0, at);
-        }
-
-        string[] words = [.. path.Select(step => step.Command.Name)];
-        OptionResult[] options =
-        [
-            .. parsed.CommandResult.Children.OfType<OptionResult>().Where(option => !option.Implicit),
-        ];
-        if (
-            words is not ([var group, ..] and [.., var verb])
-            || !s_groups.Contains(group)
-            || s_reads.Contains(verb)
-            || (s_showOrSet.Contains(verb) && options.All(option => s_neutral.Contains(option.Option.Name)))
-        )
+        if (CommandWords.Describe(parsed) is not { } entry)
         {
             return null;
         }
 
-        // A volume's notes are its owner's business.
-        string[] values =
-        [
-            .. from argument in parsed.CommandResult.Children.OfType<ArgumentResult>()
-            from token in argument.Tokens
-            select Show(argument.Argument.Name is "VALUE" ? "secret" : argument.Argument.Name, token.Value),
-        ];
-        IEnumerable<string> given =
-            from option in options
-            let name = option.Option.Name
-            where name is not ("--data" or "--json")
-            from value in option.Tokens.Select(token => "=" + Show(name, token.Value)).DefaultIfEmpty("")
-            select name + value;
-        return new AuditEntry
-        {
-            Face = "command",
-            Action = string.Join(' ', words),
-            Subject = values.FirstOrDefault(""),
-            Details = string.Join(' ', values.Skip(1).Concat(given)),
-            Reason = reason,
-        };
+        entry.Login = LoginName.Find();
+        entry.Id = entry.CommandId = ClientSession.RandomId();
+        var audit = new CommandAudit(parsed, run, AuditText.Clean(entry));
+        ClusterFile.Command = audit._begun;
 
-        string Show(string name, string value)
+        // No monitor sees a daemon being stopped, so a command that is killed meanwhile would leave no trace.
+        if (audit._isLocal && audit.FindCluster() is { } cluster)
         {
-            if (!AuditText.IsSecret(name) || value.Length == 0)
-            {
-                return ShellWord.Quote(value);
-            }
-
-            reason = reason.Replace(value, AuditText.Hidden, StringComparison.Ordinal);
-            return AuditText.Hidden;
+            audit.TryKeep(cluster, audit.Ended(AuditResults.Failed, "it was ended before it could tell its result"));
         }
+
+        return audit;
     }
 
-    /// <summary>Reports how a command has ended, if it has reached the cluster.</summary>
-    /// <param name="parsed">The command line.</param>
-    /// <param name="run">Its run, whose own client is closed by now.</param>
+    /// <summary>Reports how the command has ended, or keeps that in the node's folder if no monitor takes it.</summary>
     /// <param name="result">One of <see cref="AuditResults"/>.</param>
     /// <param name="reason">Why it has failed.</param>
-    public static async Task ReportAsync(ParseResult parsed, Invocation run, string result, string reason = "")
+    public async Task EndAsync(string result, string reason = "")
     {
-        if (
-            run.Session?.Inner.Map is not { Level: >= Cluster.FormatLevel.Audit }
-            || Describe(parsed, reason) is not { } entry
-        )
+        ClusterFile.Command = null;
+        bool isDone = result == AuditResults.Ok;
+        if ((_isLocal || isDone ? FindCluster() : _run.UsedCluster) is not { Monitors.Count: > 0 } cluster)
         {
             return;
         }
 
-        (entry.Result, entry.Id) = (result, ClientSession.RandomId());
-        await using ClientSession session = await ClientSession.OpenAsync(run.Cluster, failure =>
-            ServiceCalls.Warn(failure.Message)
-        );
-        if (!await session.ReportAsync(new AuditReportRequest { Entries = { AuditText.Clean(entry) } }, s_patience))
+        AuditEntry entry = Ended(result, reason);
+        if (_kept?.TryWrite(entry) == true)
+        {
+            // It goes with those that have waited, so the start of monitors stands behind their stop.
+            _kept.Dispose();
+            bool areMonitorsGone = isDone && entry.Action is ("cluster down" or "cluster shutdown");
+            await (areMonitorsGone ? Task.CompletedTask : KeptAuditEntry.DeliverAllAsync(cluster, s_briefly));
+        }
+        else if (
+            await (
+                _run.Session?.Inner.Map is { } map && !_isLocal
+                    ? ReportBySessionAsync(cluster, entry, map)
+                    : ReportAsync(cluster, entry, isDone && !_isLocal ? s_patience : s_briefly)
+            )
+        )
+        {
+            _kept?.Remove();
+            await KeptAuditEntry.DeliverAllAsync(cluster, s_briefly);
+        }
+        else if ((isDone || _isLocal || _run.Session is not null) && !TryKeep(cluster, entry))
         {
             ServiceCalls.Warn("the monitors have not confirmed that this command is in the audit log");
+        }
+    }
+
+    public void Dispose()
+    {
+        ClusterFile.Command = null;
+        _kept?.Dispose();
+    }
+
+    // A command that has reached the OSDs may have no way to the monitors' admin port.
+    private static async Task<bool> ReportBySessionAsync(ClusterFile cluster, AuditEntry entry, ClusterMap map)
+    {
+        await using ClientSession session = await ClientSession.OpenAsync(cluster, failure =>
+            ServiceCalls.Warn(failure.Message)
+        );
+        AuditEntry told = map.Level >= FormatLevel.TypedCommands ? entry : AuditText.WithoutCommand(entry);
+        return await session.ReportAsync(new AuditReportRequest { Entries = { told } }, s_patience);
+    }
+
+    private static async Task<bool> ReportAsync(ClusterFile cluster, AuditEntry entry, TimeSpan patience)
+    {
+        try
+        {
+            await AuditReports.SendAsync(cluster, [entry], patience);
+            return true;
+        }
+        catch (Exception e) when (AuditReports.IsUndelivered(e))
+        {
+            // The monitors have recorded a refused identity's calls, and will take no report of it later either.
+            return e is RpcException { StatusCode: StatusCode.PermissionDenied } && entry.Result != AuditResults.Ok;
+        }
+    }
+
+    private AuditEntry Ended(string result, string reason) =>
+        AuditText.Clean(
+            new AuditEntry(_begun) { Result = result, Reason = CommandWords.Describe(_parsed, reason)!.Reason }
+        );
+
+    private bool TryKeep(ClusterFile cluster, AuditEntry entry) =>
+        (_kept ??= KeptAuditEntry.TryCreate(cluster, entry.Id))?.TryWrite(entry) == true;
+
+    // Some commands name a daemon's folder, which lies in its node's.
+    private ClusterFile? FindCluster()
+    {
+        try
+        {
+            return _run.UsedCluster
+                ?? (
+                    _run.Data is { Length: > 0 } data && DaemonFile.Exists(data)
+                        ? ClusterFile.TryRead(Path.GetFullPath("..", Path.GetFullPath(data)))
+                        : ClusterFile.Find(_run.Data)
+                );
+        }
+        catch (Exception e) when (e is OperatorException or IOException or UnauthorizedAccessException)
+        {
+            return null; // a command that needs the cluster says so itself
         }
     }
 }

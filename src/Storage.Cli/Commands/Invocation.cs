@@ -25,6 +25,9 @@ internal sealed class Invocation(ParseResult parsed) : IDisposable
         set => _cluster = value;
     }
 
+    /// <summary>The cluster, if the command has asked for it.</summary>
+    public ClusterFile? UsedCluster => _cluster;
+
     /// <summary>The monitors' admin API. A request that would stop clients is announced before it is sent.</summary>
     public AdminClient Admin => _admin ??= Cluster.ConnectAdmin().With(new BeforeCalls(Outages.BeforeRequestAsync));
 

@@ -41,19 +41,16 @@ internal sealed class Verb : Command
             async (parsed, cancellation) =>
             {
                 using var invocation = new Invocation(parsed);
+                using CommandAudit? audit = CommandAudit.Begin(parsed, invocation);
                 try
                 {
                     int code = await action(invocation, cancellation).ConfigureAwait(false);
-                    await CommandAudit.ReportAsync(
-                        parsed,
-                        invocation,
-                        code == 0 ? AuditResults.Ok : AuditResults.Failed
-                    );
+                    await EndAsync(code == 0 ? AuditResults.Ok : AuditResults.Failed);
                     return code;
                 }
                 catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
                 {
-                    await CommandAudit.ReportAsync(parsed, invocation, AuditResults.Failed, "it was interrupted");
+                    await EndAsync(AuditResults.Failed, "it was interrupted");
                     return 130;
                 }
                 catch (Exception e) when (Failures.Describe(e) is { } text)
@@ -61,14 +58,12 @@ internal sealed class Verb : Command
                     text += Failures.NameRights(e, invocation.Session?.Principal, invocation.Session?.Inner.Map);
                     await Console.Error.WriteLineAsync($"storage: {text}").ConfigureAwait(false);
                     bool isRefused = ServiceException.CodeOf(e) == ErrorCode.NotPermitted;
-                    await CommandAudit.ReportAsync(
-                        parsed,
-                        invocation,
-                        isRefused ? AuditResults.Refused : AuditResults.Failed,
-                        text
-                    );
+                    await EndAsync(isRefused ? AuditResults.Refused : AuditResults.Failed, text);
                     return Failure;
                 }
+
+                Task EndAsync(string result, string reason = "") =>
+                    audit?.EndAsync(result, reason) ?? Task.CompletedTask;
             }
         );
         return this;

@@ -412,7 +412,7 @@ public static class KnownSettings
             "audit_syslog_address",
             SyslogServer(),
             "",
-            "the server to which the monitors send the [audit log](../operate/security.md#the-audit-log)",
+            "the server to which the monitors send the [audit log](../operate/audit.md)",
             "The monitors keep only the newest entries themselves."
         );
 

@@ -16,6 +16,9 @@ public sealed record AdminClientOptions
     /// unavailable. Without TLS nothing else shows that an address has passed to another cluster.</summary>
     public Guid Fsid { get; init; }
 
+    /// <summary>The <see cref="AdminRequest.Command"/> of all calls; null for none.</summary>
+    public AuditEntry? Command { get; init; }
+
     /// <summary>Longest reply in bytes. 256 MiB holds a list of a million placement groups.</summary>
     public int LongestReply { get; init; } = 256 << 20;
 }

@@ -17,6 +17,13 @@ public readonly record struct AdminRequest(string Method, ReadOnlyMemory<byte> B
     /// carries <see cref="FirstSentAfter"/>: a decimal number.</summary>
     public const string ChangesHeader = "storage-changes";
 
+    /// <summary>The metadata that carries <see cref="Command"/>, encoded.</summary>
+    public const string CommandHeader = "storage-command-bin";
+
+    /// <summary>What the command that makes the call says of itself: its id, words and login. Null for other callers.
+    /// </summary>
+    public AuditEntry? Command { get; init; }
+
     /// <summary>A count of changes that a monitor had reached before the request was first sent; null if that is not
     /// known. By it the monitors refuse a request whose answer they may have forgotten.</summary>
     public long? FirstSentAfter { get; init; }

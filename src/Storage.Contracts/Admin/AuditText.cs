@@ -16,6 +16,9 @@ public static partial class AuditText
     /// <summary>The action of a refused login.</summary>
     public const string Login = "login";
 
+    /// <summary>The face of the program <c>storage</c>.</summary>
+    public const string CommandFace = "command";
+
     private const int LongestValue = 200;
     private const int MostItems = 20;
 
@@ -72,6 +75,18 @@ public static partial class AuditText
             Details = Clean(entry.Details, 600),
             Result = Clean(entry.Result, 20),
             Reason = Clean(entry.Reason, 300),
+            Login = Clean(entry.Login, 64),
+            Command = Clean(entry.Command, 300),
+        };
+
+    /// <summary>The same entry with only the fields of release 1.5. The login stands in its details.</summary>
+    public static AuditEntry WithoutCommand(AuditEntry entry) =>
+        new(entry)
+        {
+            Details = entry.Login.Length > 0 ? $"{entry.Details} (login {entry.Login})".TrimStart() : entry.Details,
+            Login = "",
+            Command = "",
+            CommandId = 0,
         };
 
     /// <summary>An entry's action with its arguments.</summary>
@@ -177,6 +192,9 @@ public static class AuditResults
     /// <summary>It was not done for another reason, or not to its end.</summary>
     public const string Failed = "failed";
 
-    /// <summary>All of them.</summary>
+    /// <summary>The monitors have seen calls of a command, but not its end. No stored entry has this result.</summary>
+    public const string Unfinished = "unfinished";
+
+    /// <summary>All that an entry may be stored with.</summary>
     public static IReadOnlyList<string> All { get; } = [Ok, Unchanged, Refused, Failed];
 }

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
+using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 
@@ -65,6 +66,11 @@ internal sealed class MonitorChannels : IDisposable
         if (options.Fsid != Guid.Empty)
         {
             _http.DefaultRequestHeaders.Add(AdminRequest.ClusterHeader, options.Fsid.ToString());
+        }
+
+        if (options.Command is { } command)
+        {
+            _http.DefaultRequestHeaders.Add(AdminRequest.CommandHeader, Convert.ToBase64String(command.ToByteArray()));
         }
 
         // Given an HttpClient, a channel is no more than that: no resolver, no balancer, no connection of its own.

@@ -52,6 +52,10 @@ public sealed record ClusterFile
     public const string EnvironmentVariable = "STORAGE_CLUSTER";
     private const int FormatVersion = 1;
 
+    /// <summary>The command that this process runs, which all its clients of the admin API name to the monitors; null
+    /// in a daemon.</summary>
+    public static AuditEntry? Command { get; set; }
+
     /// <summary>The version of the file's format.</summary>
     public int Version { get; init; } = FormatVersion;
 
@@ -113,6 +117,7 @@ public sealed record ClusterFile
             (options ?? new AdminClientOptions()) with
             {
                 Fsid = Fsid,
+                Command = Command,
             },
             onlyTls
         );

@@ -26,7 +26,8 @@ internal sealed class AdminCall(
     /// request on, which guards its own repetitions.</summary>
     public long? FirstSentAfter { get; set; } = request.FirstSentAfter;
 
-    public AdminOrigin Origin => new(RequestId, principal, request.From ?? "") { FirstSentAfter = FirstSentAfter };
+    public AdminOrigin Origin =>
+        new(RequestId, principal, request.From ?? "") { FirstSentAfter = FirstSentAfter, Command = request.Command };
 
     public string Method { get; } = request.Method;
 

@@ -29,6 +29,7 @@ internal sealed class AdminExecutor(
             new AdminOrigin(request.Id, request.Principal, request.From ?? "")
             {
                 FirstSentAfter = request.FirstSentAfter,
+                Command = request.Command,
             },
             request.Method,
             request.Body,

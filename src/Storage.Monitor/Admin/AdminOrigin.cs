@@ -12,6 +12,9 @@ internal sealed record AdminOrigin(RequestId Id, Principal Principal, string Fro
     /// <inheritdoc cref="Rpc.Admin.AdminRequest.FirstSentAfter"/>
     public long? FirstSentAfter { get; init; }
 
+    /// <inheritdoc cref="Rpc.Admin.AdminRequest.Command"/>
+    public Rpc.Admin.AuditEntry? Command { get; init; }
+
     /// <summary>The caller's name in the logs.</summary>
     public string Who => Principal == Principal.Inside ? "monitor" : Principal.Name;
 }

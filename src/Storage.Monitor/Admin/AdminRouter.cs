@@ -139,6 +139,7 @@ internal sealed class AdminRouter(
             {
                 From = context.Map?.Level >= Cluster.FormatLevel.Audit ? call.Origin.From : null,
                 FirstSentAfter = context.Map?.Level >= Cluster.FormatLevel.LateRepetitions ? call.FirstSentAfter : null,
+                Command = context.Map?.Level >= Cluster.FormatLevel.TypedCommands ? call.Origin.Command : null,
             }.Encode(_writer);
             if (peer.TrySend(MessageType.AdminRequest, _writer.WrittenSpan))
             {

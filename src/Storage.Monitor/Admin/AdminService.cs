@@ -59,7 +59,11 @@ internal static class AdminService
         {
             try
             {
-                var named = new AdminRequest(method, request.Bytes, IdOf(context)) { FirstSentAfter = AgeOf(context) };
+                var named = new AdminRequest(method, request.Bytes, IdOf(context))
+                {
+                    FirstSentAfter = AgeOf(context),
+                    Command = CommandOf(context),
+                };
                 return new Encoded(await AnswererOf(context)(named, context.CancellationToken));
             }
             catch (RefusedException e)
@@ -148,6 +152,23 @@ internal static class AdminService
             throw new RefusedException(
                 RefusalReason.InvalidRequest,
                 $"{AdminRequest.IdHeader} is not 16 bytes in base64"
+            );
+        }
+    }
+
+    private static AuditEntry? CommandOf(ServerCallContext context)
+    {
+        try
+        {
+            return context.RequestHeaders.GetValueBytes(AdminRequest.CommandHeader) is { } bytes
+                ? AuditEntry.Parser.ParseFrom(bytes)
+                : null;
+        }
+        catch (Exception e) when (e is FormatException or InvalidProtocolBufferException)
+        {
+            throw new RefusedException(
+                RefusalReason.InvalidRequest,
+                $"{AdminRequest.CommandHeader} is not an AuditEntry in base64"
             );
         }
     }

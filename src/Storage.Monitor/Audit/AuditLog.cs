@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using Storage.Cluster;
 using Storage.Rpc.Admin;
 using Storage.Wire;
 
@@ -9,7 +10,7 @@ namespace Storage.Monitor.Audit;
 /// <param name="mostBytes">The room for all entries.</param>
 public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
 {
-    /// <summary>The usual room, which holds about 50 000 entries.</summary>
+    /// <summary>The usual room, which holds about 40 000 entries.</summary>
     public const int MostBytes = 6 << 20;
 
     /// <summary>The age at which an entry goes, even if there is room.</summary>
@@ -24,6 +25,7 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
     private readonly Dictionary<string, Author> _authors = [];
     private readonly SortedSet<Author> _bySize = new(s_bySize);
     private readonly HashSet<(string Author, ulong Id)> _ids = [];
+    private readonly Dictionary<(string Who, ulong Id), List<Stored>> _commands = [];
     private long _bytes;
 
     /// <summary>The number of the newest entry; 0 before the first.</summary>
@@ -47,6 +49,16 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
             }
         }
     }
+
+    /// <summary>All entries of the command that a kept entry belongs to, oldest first, if it is the newest of them.
+    /// Otherwise none.</summary>
+    internal AuditEntry[] OfCommandEndingWith(AuditEntry entry) =>
+        ((string[])[entry.Who, Principal.Anybody.Name])
+            .Select(who => _commands.GetValueOrDefault((who, entry.CommandId)))
+            .FirstOrDefault(parts => parts?[^1].Sequence == entry.Sequence)
+            ?.Select(part => Parse(part.Bytes))
+            .ToArray()
+        ?? [];
 
     /// <summary>Numbers an entry and keeps it, unless it is there already.</summary>
     /// <param name="entry">The entry.</param>
@@ -112,6 +124,12 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
             ? $"login {entry.Reporter}"
             : $"{(entry.Result is AuditResults.Ok ? "change" : "refusal")} {entry.Who.Split('/')[0]}";
 
+    // The command that secures a cluster begins without an identity, and ends with one.
+    private (string Who, ulong Id) CommandOf(AuditEntry entry) =>
+        _commands.ContainsKey((Principal.Anybody.Name, entry.CommandId))
+            ? (Principal.Anybody.Name, entry.CommandId)
+            : (entry.Who, entry.CommandId);
+
     private void Add(AuditEntry entry, long clock)
     {
         string name = AuthorOf(entry);
@@ -120,7 +138,16 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
             _authors[name] = author = new Author(name);
         }
 
-        var stored = new Stored(entry.Sequence, entry.Id, clock, author, entry.ToByteArray());
+        var stored = new Stored(entry.Sequence, entry.Id, clock, author, entry.ToByteArray())
+        {
+            Command = entry.CommandId == 0 ? null : CommandOf(entry),
+        };
+        if (stored.Command is { } command)
+        {
+            _commands.TryAdd(command, []);
+            _commands[command].Add(stored);
+        }
+
         author.Entries.Enqueue(_entries.AddLast(stored));
         _ids.Add((author.Name, entry.Id));
         Resize(author, stored.Bytes.Length);
@@ -131,6 +158,16 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
         LinkedListNode<Stored> oldest = author.Entries.Dequeue();
         _entries.Remove(oldest);
         _ids.Remove((author.Name, oldest.Value.Id));
+        if (oldest.Value.Command is { } command)
+        {
+            List<Stored> parts = _commands[command];
+            parts.RemoveAt(parts.FindIndex(part => part.Sequence == oldest.Value.Sequence));
+            if (parts.Count == 0)
+            {
+                _commands.Remove(command);
+            }
+        }
+
         Resize(author, -oldest.Value.Bytes.Length);
     }
 
@@ -142,7 +179,10 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
         _ = author.Entries.Count > 0 ? _bySize.Add(author) : _authors.Remove(author.Name);
     }
 
-    private sealed record Stored(ulong Sequence, ulong Id, long Clock, Author Author, byte[] Bytes);
+    private sealed record Stored(ulong Sequence, ulong Id, long Clock, Author Author, byte[] Bytes)
+    {
+        public (string Who, ulong Id)? Command { get; init; }
+    }
 
     private sealed class Author(string name)
     {

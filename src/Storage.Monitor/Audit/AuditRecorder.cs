@@ -32,6 +32,8 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
 
     private bool IsKept => leader is { IsLeading: true, Map.Level: >= FormatLevel.Audit };
 
+    private bool KnowsCommands => leader.Map?.Level >= FormatLevel.TypedCommands;
+
     /// <summary>Describes an admin request before it is carried out.</summary>
     /// <returns>Null if its success is not recorded.</returns>
     public AuditEntry? Begin(AdminOrigin origin, string method, AdminVerbKind? kind, ReadOnlyMemory<byte> request) =>
@@ -50,7 +52,7 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
         bool isForbidden = refusal.Reason == RefusalReason.NotPermitted;
 
         // The end of an upgrade may be what begins the log.
-        bool isDescribedLate = isForbidden ? method != "DataHealth" : method == "FinishUpgrade";
+        bool isDescribedLate = isForbidden ? method is not ("DataHealth" or "AuditReport") : method == "FinishUpgrade";
         if (
             refusal.Reason == RefusalReason.Unavailable // it comes again
             || (begun ?? (isDescribedLate ? Describe(origin, method, default) : null)) is not { } entry
@@ -133,8 +135,10 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
                 Reporter = origin.Who,
                 Count = told.Count,
                 Id = told.Id,
+                Login = isOwn ? told.Login : "",
+                CommandId = isOwn ? told.CommandId : 0,
             };
-            return AuditText.Clean(entry);
+            return AuditText.Clean(KnowsCommands ? entry : AuditText.WithoutCommand(entry));
         }
     }
 
@@ -161,6 +165,12 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
         AuditEntry entry = AuditText.Describe("admin", method, asked);
         (entry.Who, entry.From, entry.Result) = (origin.Who, origin.From, AuditResults.Ok);
         entry.TimeUnixMs = wallClock();
+        if (origin.Command is { } command && KnowsCommands)
+        {
+            // Each call has the words, since the command may never come to report them.
+            (entry.CommandId, entry.Login) = (command.CommandId, command.Login);
+            entry.Command = AuditText.DeedOf(command);
+        }
 
         // A caller who uses a request's name again must not get a change past the log.
         entry.Id = origin.Id.Origin + ((ulong)entry.TimeUnixMs << 20) + ++_described;
@@ -175,7 +185,7 @@ internal sealed class AuditRecorder(MapLeader leader, MapState state, Func<TimeS
         draft.Private.Audit.AddRange(fresh);
         foreach (
             AuditEntry entry in fresh.Where(entry =>
-                tellsClusterLog && entry is { Face: "command", Result: AuditResults.Ok }
+                tellsClusterLog && entry is { Face: AuditText.CommandFace, Result: AuditResults.Ok }
             )
         )
         {

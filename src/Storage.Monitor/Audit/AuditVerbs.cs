@@ -29,11 +29,12 @@ internal sealed class AuditVerbs(MapLeader leader, MapState state, AuditRecorder
             );
         }
 
-        if (request.Count > MostListed || (request.Result.Length > 0 && !AuditResults.All.Contains(request.Result)))
+        string[] results = [.. AuditResults.All, AuditResults.Unfinished];
+        if (request.Count > MostListed || (request.Result.Length > 0 && !results.Contains(request.Result)))
         {
             throw new RefusedException(
                 RefusalReason.InvalidRequest,
-                $"ask for at most {MostListed} entries, and for a result of {string.Join(", ", AuditResults.All)}"
+                $"ask for at most {MostListed} entries, and for a result of {string.Join(", ", results)}"
             );
         }
 
@@ -43,7 +44,9 @@ internal sealed class AuditVerbs(MapLeader leader, MapState state, AuditRecorder
         [
             .. state
                 .Audit.Between(request.AfterSequence, before, newestFirst: !request.HasAfterSequence)
-                .Where(entry => Matches(entry, request))
+                .Select(entry => request.ByCommand && entry.CommandId != 0 ? FoldAt(entry) : entry)
+                .OfType<AuditEntry>()
+                .Where(entry => Matches(entry, request) || entry.Calls.Any(call => Matches(call, request)))
                 .Take(count + 1),
         ];
         return new AuditListReply
@@ -53,17 +56,23 @@ internal sealed class AuditVerbs(MapLeader leader, MapState state, AuditRecorder
         };
     }
 
+    private AuditEntry? FoldAt(AuditEntry entry) =>
+        state.Audit.OfCommandEndingWith(entry) is [_, ..] parts ? CommandEntries.Fold(parts) : null;
+
     private static bool Matches(AuditEntry entry, AuditListRequest request) =>
         entry.TimeUnixMs >= request.SinceUnixMs
         && (request.UntilUnixMs == 0 || entry.TimeUnixMs < request.UntilUnixMs)
-        && (Is(entry.Who, request.Who) || Is(entry.Who.Split('/')[0], request.Who))
+        && (Is(entry.Who, request.Who) || Is(entry.Who.Split('/')[0], request.Who) || Is(entry.Login, request.Who))
         && Is(entry.From, request.From)
         && Is(entry.Face, request.Face)
         && Is(entry.Result, request.Result)
         && (
             request.Text.Length == 0
-            || AuditText.DeedOf(entry).Contains(request.Text, StringComparison.OrdinalIgnoreCase)
+            || Spaced(AuditText.DeedOf(entry)).Contains(Spaced(request.Text), StringComparison.OrdinalIgnoreCase)
         );
+
+    // An option is kept as --size=1G, however it was typed.
+    private static string Spaced(string text) => text.Replace('=', ' ');
 
     private static bool Is(string value, string wanted) =>
         wanted.Length == 0 || value.Equals(wanted, StringComparison.OrdinalIgnoreCase);

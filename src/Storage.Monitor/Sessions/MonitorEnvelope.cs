@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Monitor.Core;
@@ -46,8 +47,8 @@ public readonly record struct MonitorForward(
 
 /// <summary>An admin request that a follower passes on. Body: version u8, correlation u64 (the follower's), id (2 ×
 /// u64; the client's, or drawn by the follower's process), method, request bytes, the client's address
-/// (from version 4 on), <see cref="FirstSentAfter"/> i64 (in version 5), the client's <see cref="Principal"/>.
-/// </summary>
+/// (from version 4 on), <see cref="FirstSentAfter"/> i64 (from version 5 on; in version 6, -1 for none),
+/// <see cref="Command"/> bytes (in version 6), the client's <see cref="Principal"/>.</summary>
 internal readonly record struct AdminRequestMessage(
     ulong Correlation,
     RequestId Id,
@@ -56,7 +57,8 @@ internal readonly record struct AdminRequestMessage(
     ReadOnlyMemory<byte> Body
 )
 {
-    private const byte FormatVersion = 5;
+    private const byte FormatVersion = 6;
+    private const byte VersionWithoutCommand = 5;
     private const byte VersionWithoutAge = 4;
     private const byte VersionWithoutAddress = 3;
 
@@ -67,12 +69,17 @@ internal readonly record struct AdminRequestMessage(
     /// It is sent only together with <see cref="From"/>.</summary>
     public long? FirstSentAfter { get; init; }
 
+    /// <summary>See <see cref="Rpc.Admin.AdminRequest.Command"/>; null for a leader that may be of release 1.5. It is
+    /// sent only together with <see cref="From"/>.</summary>
+    public Rpc.Admin.AuditEntry? Command { get; init; }
+
     public void Encode(WireWriter writer)
     {
         writer.WriteByte(
             From is null ? VersionWithoutAddress
+            : Command is not null ? FormatVersion
             : FirstSentAfter is null ? VersionWithoutAge
-            : FormatVersion
+            : VersionWithoutCommand
         );
         writer.WriteUInt64(Correlation);
         writer.WriteUInt64(Id.Origin);
@@ -82,7 +89,12 @@ internal readonly record struct AdminRequestMessage(
         if (From is not null)
         {
             writer.WriteString(From);
-            if (FirstSentAfter is { } count)
+            if (Command is not null)
+            {
+                writer.WriteInt64(FirstSentAfter ?? -1);
+                writer.WriteBytes(Command.ToByteArray());
+            }
+            else if (FirstSentAfter is { } count)
             {
                 writer.WriteInt64(count);
             }
@@ -101,10 +113,13 @@ internal readonly record struct AdminRequestMessage(
         byte[] request = reader.ReadBytes().ToArray();
         string? from = version > VersionWithoutAddress ? reader.ReadString() : null;
         long? firstSentAfter = version > VersionWithoutAge ? reader.ReadInt64() : null;
+        Rpc.Admin.AuditEntry? command =
+            version > VersionWithoutCommand ? Audit.AuditLog.Parse(reader.ReadBytes()) : null;
         return new AdminRequestMessage(correlation, id, Principal.DecodeRest(ref reader), method, request)
         {
             From = from,
-            FirstSentAfter = firstSentAfter,
+            FirstSentAfter = command is not null && firstSentAfter < 0 ? null : firstSentAfter,
+            Command = command,
         };
     }
 }

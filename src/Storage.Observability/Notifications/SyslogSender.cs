@@ -87,6 +87,9 @@ public static class SyslogSender
             ["reason"] = entry.Reason,
             ["reporter"] = entry.Reporter,
             ["count"] = Math.Max(1, entry.Count),
+            ["login"] = entry.Login,
+            ["command_id"] = entry.CommandId == 0 ? "" : entry.CommandId.ToString(CultureInfo.InvariantCulture),
+            ["command"] = entry.Command,
         };
         return string.Create(
             CultureInfo.InvariantCulture,

@@ -17,15 +17,50 @@ public sealed class CommandAuditTests
     [InlineData("bench --pool fast", "bench --pool=fast")]
     [InlineData("volume qos vm1", null)]
     [InlineData("volume snapshot ls vm1", null)]
-    [InlineData("osd out 1", null)] // the monitors see that themselves
+    [InlineData("osd out 1", "osd out 1")]
+    [InlineData("config set mon x_note 7", "config set mon x_note 7")]
+    [InlineData("daemon stop s3.0", "daemon stop s3.0")]
+    [InlineData("node stop", "node stop")]
+    [InlineData("cluster shutdown", "cluster shutdown")]
+    [InlineData("cluster export state.bin --key-file pass", "cluster export state.bin --key-file=pass")]
+    [InlineData("join hush", "join (hidden)")]
+    [InlineData("cluster secure --token hush", "cluster secure --token=(hidden)")]
+    [InlineData("notify add ops --webhook https://chat.test/hush", "notify add ops --webhook=(hidden)")]
+    [InlineData("notify add ops --smtp ann:hush@mail.test", "notify add ops --smtp=(hidden)")]
+    [InlineData("target show vm1 --secrets", "target info vm1 --secrets")]
+    [InlineData("s3 user info ann", "s3 user info ann")]
+    [InlineData("target show vm1", null)]
+    [InlineData("status", null)]
+    [InlineData("osd run", null)]
+    [InlineData("node refresh", null)]
     public void ACommandThatChangesSomethingIsDescribedWithoutItsSecrets(string line, string? expected)
     {
         System.CommandLine.ParseResult parsed = StorageCommand.Parse(line.Split(' '));
 
-        AuditEntry? entry = CommandAudit.Describe(parsed, $"'{line}' has failed");
+        AuditEntry? entry = CommandWords.Describe(parsed, $"'{line}' has failed");
 
         Assert.Empty(parsed.Errors);
         Assert.Equal(expected, entry is null ? null : AuditText.DeedOf(entry));
         Assert.DoesNotContain("hush", entry?.Reason ?? "", StringComparison.Ordinal);
     }
+
+    [Fact]
+    public void TheRulesNameOnlyCommandsThatExist() => Assert.All(CommandWords.Named, name =>
+        {
+            System.CommandLine.Command? command = StorageCommand.Build();
+            foreach (string word in name.Split(' '))
+            {
+                command = command?.Subcommands.FirstOrDefault(one => one.Name == word);
+            }
+
+            Assert.NotNull(command);
+        });
+
+    [Theory]
+    [InlineData("ann", 0U, "root", "ann")]
+    [InlineData(null, 0U, "storage", "root")]
+    [InlineData("root", 4_000_000_123U, "root", "uid 4000000123")]
+    [InlineData("", null, "storage", "storage")]
+    public void TheLoginIsThatOfSudoOrOfTheSessionOrOfTheProcess(string? sudo, uint? uid, string user, string login) =>
+        Assert.Equal(login, LoginName.Choose(sudo, uid, user));
 }

@@ -108,7 +108,7 @@ class Systemd(HostsCase):
             self.assertEqual(["storage"] * 3, self.users(3))
             figure(f"{package}, longest write", bucket.take_longest())
         self.on(1, "storage upgrade finish")
-        until("its entry in the audit log", lambda: "FinishUpgrade" in self.on(1, "storage audit ls"))
+        until("its entry in the audit log", lambda: "FinishUpgrade" in self.on(1, "storage audit ls --calls"))
         for host in HOSTS:
             self.on(host, "storage upgrade next")
             self.check_units(host)

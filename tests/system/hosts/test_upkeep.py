@@ -193,6 +193,7 @@ class Upkeep(HostsCase):
             self.assertEqual(content, client.get_object(Bucket="load", Key=name)["Body"].read())
 
         entries = self.ask(1, "audit ls --limit 0")["entries"]
+        entries += [call for entry in entries for call in entry["calls"]]
         steps = {(entry["who"], entry["action"], entry["result"]) for entry in entries}
         for step in (
             ("node.host4", "OsdCreate", "ok"),
