@@ -104,15 +104,21 @@ public sealed record RepositorySettings
             );
         }
 
+        return PassphraseForms.Try(passphrase, TryOpen)
+            ?? throw new BackupException(
+                "that is not the passphrase of the backups in this bucket" + PassphraseForms.Tried
+            );
+    }
+
+    private byte[]? TryOpen(byte[] passphrase)
+    {
         try
         {
             return Vault.Open(Argon2id!.Derive(passphrase), Key, SealedKey, out _);
         }
         catch (MalformedDataException)
         {
-            throw new BackupException(
-                "that is not the passphrase of the backups in this bucket" + UserText.PassphraseHint(passphrase)
-            );
+            return null;
         }
     }
 }

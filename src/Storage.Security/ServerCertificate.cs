@@ -57,7 +57,18 @@ public sealed class ServerCertificate
         var chain = new X509Certificate2Collection();
         string pem = UserText.ReadText(_certificate);
         chain.ImportFromPem(pem);
-        var certificate = X509Certificate2.CreateFromPem(pem, UserText.ReadText(_key));
+        string key = UserText.ReadText(_key);
+        string? fault =
+            chain.Count == 0
+                ? $"{_certificate} {(string.IsNullOrWhiteSpace(pem) ? "is empty" : "holds no certificate as PEM")}"
+            : key.Contains("ENCRYPTED", StringComparison.Ordinal)
+                ? $"the key in {_key} is encrypted; 'openssl pkey' writes it without its passphrase"
+            : !key.Contains("PRIVATE KEY", StringComparison.Ordinal)
+                ? $"{_key} {(string.IsNullOrWhiteSpace(key) ? "is empty" : "holds no private key as PEM")}"
+            : null;
+        X509Certificate2 certificate = fault is null
+            ? X509Certificate2.CreateFromPem(pem, key)
+            : throw new CryptographicException(fault);
         return new Loaded(SslStreamCertificateContext.Create(certificate, chain, offline: true), writtenAt);
     }
 }

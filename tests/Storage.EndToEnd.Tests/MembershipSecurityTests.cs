@@ -167,6 +167,7 @@ public sealed class MembershipSecurityTests(ClusterFixture shared)
             "--key-file",
             Path.Combine(cluster.Data, "cluster.json")
         );
+        await File.WriteAllTextAsync(key, "right"); // as it is typed, without the line end
         await cluster.OkAsync("cluster", "import", export, "--key-file", key);
         Assert.Contains(
             "younger",

@@ -59,6 +59,19 @@ public sealed class VolumePassphraseTests
         });
 
     [Fact]
+    public void ALineEndDoesNotKeepAPassphraseFromOpeningButFromRemovingASlot() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync();
+            await Store.Passphrases.ApplyAsync(Addition(await ReadAsync(), "a\r\n", "b\n"));
+            KeySlots slots = await ReadAsync();
+
+            Assert.Equal(s_key, slots.Unlock(Bytes("b")));
+            Assert.Equal("b\n", await OpeningAsync("b", "b\n")); // as cryptsetup tries them
+            Assert.Matches("line end", Assert.Throws<VolumeException>(() => slots.PrepareRemoval(Bytes("b"))).Message);
+        });
+
+    [Fact]
     public void ARemovedPassphraseOpensNoSlotAlsoIfItHadTwo() =>
         _world.Run(async () =>
         {

@@ -38,7 +38,7 @@ public static class UserText
     public static byte[] ReadFileOrInput(string path, int mostBytes = MostBytes)
     {
         using FileStream stream = OpenFileOrInput(path);
-        return Read(stream, path == "-" ? "the standard input" : path, mostBytes);
+        return Read(stream, NameOf(path), mostBytes);
     }
 
     /// <summary>Reads a whole file as text, in whichever encoding it was saved.</summary>
@@ -46,6 +46,32 @@ public static class UserText
     /// <param name="mostBytes">The limit; reading stops there.</param>
     /// <exception cref="IOException">It cannot be read, or has more than the limit.</exception>
     public static string ReadText(string path, int mostBytes = MostBytes) => Decode(ReadFile(path, mostBytes));
+
+    /// <summary>Reads a text that has to say something, such as a policy or a certificate, without the white space
+    /// around it.</summary>
+    /// <param name="path">The file; <c>-</c> for the standard input.</param>
+    /// <param name="mostBytes">The limit; reading stops there.</param>
+    /// <exception cref="IOException">It cannot be read, has more than the limit, or is empty.</exception>
+    public static string ReadDocument(string path, int mostBytes = MostBytes) =>
+        Decode(ReadFileOrInput(path, mostBytes)).Trim() is [_, ..] text
+            ? text
+            : throw new IOException($"{NameOf(path)} is empty.");
+
+    /// <summary>Reads a password, a token or a key that is sent to others as text: one line, without the white space
+    /// around it. Passphrases are bytes, and have <see cref="PassphraseForms"/>.</summary>
+    /// <param name="path">The file; <c>-</c> for the standard input.</param>
+    /// <param name="mostBytes">The limit; reading stops there.</param>
+    /// <exception cref="IOException">It cannot be read, has more than the limit, is empty, or is not one line of text.
+    /// </exception>
+    public static string ReadSecret(string path, int mostBytes)
+    {
+        string text = ReadDocument(path, mostBytes);
+        return text.AsSpan().ContainsAny('\r', '\n')
+                ? throw new IOException($"{NameOf(path)} has several lines; it has to hold only the secret.")
+            : text.Any(c => c == '\uFFFD' || (char.IsControl(c) && c != '\t'))
+                ? throw new IOException($"{NameOf(path)} holds no text; save the secret as UTF-8.")
+            : text;
+    }
 
     /// <summary>Opens data of any length, such as an image, that the caller reads piece by piece.</summary>
     /// <param name="path">The file; <c>-</c> for the standard input.</param>
@@ -80,23 +106,14 @@ public static class UserText
         return all.ToArray();
     }
 
-    /// <summary>Names what an editor or <c>echo</c> may have added to a passphrase that was refused.</summary>
+    /// <summary>Names what an editor or <c>echo</c> may have added to a passphrase that was tried only as it is, and
+    /// refused.</summary>
     /// <param name="passphrase">The content of its file.</param>
-    /// <returns>A remark in parentheses, to append to the refusal; empty if nothing is conspicuous.</returns>
-    public static string PassphraseHint(ReadOnlySpan<byte> passphrase)
-    {
-        foreach ((byte[] mark, _) in s_marks)
-        {
-            if (passphrase.StartsWith(mark))
-            {
-                return " (every byte of a passphrase's file counts, and this one begins with a byte-order mark)";
-            }
-        }
-
-        return passphrase is [.., (byte)'\n' or (byte)'\r']
-            ? " (every byte of a passphrase's file counts, and this one ends with a line end; 'printf' writes none)"
-            : "";
-    }
+    /// <returns>A remark in parentheses, to append to the refusal.</returns>
+    public static string PassphraseHint(ReadOnlySpan<byte> passphrase) =>
+        PassphraseForms.AdditionOf(passphrase) is { } addition
+            ? $" (every byte of a passphrase's file counts here, and this one has {addition}; 'printf' adds nothing)"
+            : " (every byte counts here, also a line end or a byte-order mark in the file that has set it)";
 
     /// <summary>The same text in UTF-8 without a byte-order mark.</summary>
     /// <param name="bytes">A file's content. Without a mark it counts as UTF-16 where one half of its first character
@@ -120,6 +137,8 @@ public static class UserText
 
     /// <summary>The text as a string; invalid bytes become U+FFFD.</summary>
     public static string Decode(ReadOnlyMemory<byte> bytes) => Encoding.UTF8.GetString(ToUtf8(bytes).Span);
+
+    private static string NameOf(string path) => path == "-" ? "the standard input" : path;
 
     // .NET would call a folder "access denied".
     private static FileStream Open(string path, int bufferBytes = 0) =>

@@ -81,9 +81,7 @@ internal static class S3AccountCommands
 
                 if (run.Get(secret) is { } file)
                 {
-                    request.SecretKey = UserText
-                        .Decode(UserText.ReadFileOrInput(file, LargestSecretFile))
-                        .TrimEnd('\r', '\n');
+                    request.SecretKey = UserText.ReadSecret(file, LargestSecretFile);
                 }
 
                 S3KeyPair pair = await run.CallAsync(
@@ -144,7 +142,7 @@ internal static class S3AccountCommands
                 {
                     User = run.Get(user),
                     Name = run.Get(name),
-                    Document = UserText.Decode(UserText.ReadFile(run.Get(file))),
+                    Document = UserText.ReadDocument(run.Get(file)),
                 };
                 await run.CallAsync(
                     (services, caller) => services.S3Users.SetPolicyAsync(request, caller, cancellation),

@@ -46,17 +46,16 @@ internal static class S3BucketSettingCommands
                 string? text = run.Get(policy).Trim() switch
                 {
                     "none" => null,
+                    "" => throw new OperatorException("the policy is empty; give 'none' to remove it."),
                     ['{', ..] json => json,
-                    var file => UserText.Decode(UserText.ReadFileOrInput(file, 1 << 20)),
+                    var file => UserText.ReadDocument(file, 1 << 20),
                 };
-                return text is ""
-                    ? throw new OperatorException("the policy is empty; give 'none' to remove it.")
-                    : SendAsync(
-                        run,
-                        new() { Policy = text ?? "" },
-                        text is null ? "no policy" : "policy set",
-                        cancellation
-                    );
+                return SendAsync(
+                    run,
+                    new() { Policy = text ?? "" },
+                    text is null ? "no policy" : "policy set",
+                    cancellation
+                );
             }
         );
     }

@@ -25,7 +25,7 @@ internal static partial class LoginName
     // A service has the uid -1, and a kernel without auditing has no such file.
     private static uint? ReadLoginUid() =>
         File.Exists(LoginUid)
-        && uint.TryParse(UserText.ReadText(LoginUid), CultureInfo.InvariantCulture, out uint uid)
+        && uint.TryParse(UserText.ReadDocument(LoginUid), CultureInfo.InvariantCulture, out uint uid)
         && uid != uint.MaxValue
             ? uid
             : null;

@@ -171,10 +171,9 @@ internal static class VolumeJobCommands
             );
         }
 
-        request.NewPassphrase = PassphraseOptions.Read(
+        request.NewPassphrase = PassphraseOptions.ReadNew(
             run.Get(PassphraseOptions.NewKeyFile),
-            $"passphrase for volume {to}",
-            twice: true
+            $"passphrase for volume {to}"
         );
     }
 }

@@ -241,6 +241,11 @@ internal static class NodeCommands
             ).Does(
                 async (run, cancellation) =>
                 {
+                    if (UnitOptionsFile.FindFault(run.Cluster.Folder) is { } fault)
+                    {
+                        ServiceCalls.Warn(fault);
+                    }
+
                     string[] problems = await NodeNetwork.CheckAsync(run.Admin, cancellation);
                     run.PrintStrings(
                         problems,
@@ -258,9 +263,7 @@ internal static class NodeCommands
             ? null
             : JoinToken.Parse(
                 text == "-"
-                    ? UserText
-                        .Decode(UserText.ReadFileOrInput(text, 1 << 20))
-                        .Replace("storage join", "", StringComparison.Ordinal)
+                    ? UserText.ReadDocument(text, 1 << 20).Replace("storage join", "", StringComparison.Ordinal)
                     : text
             );
 

@@ -54,7 +54,7 @@ internal static class RecoveryCommands
             async (run, cancellation) =>
             {
                 byte[] passphrase = PassphraseOptions
-                    .Read(run.Get(s_key), "passphrase for the export", twice: true)
+                    .ReadNew(run.Get(s_key), "passphrase for the export", isLuks: false)
                     .ToByteArray();
                 using AdminClient? admin = run.Get(s_offline) ? null : run.Cluster.ConnectAdmin(onlyTls: true);
                 StateExport state = admin is null
@@ -133,7 +133,7 @@ internal static class RecoveryCommands
                 (run, cancellation) =>
                 {
                     IEnumerable<Authority> given = (run.Get(recoveryFile) ?? []).SelectMany(path =>
-                        Authority.AllFromPem(UserText.Decode(ReadSmall(path)))
+                        Authority.AllFromPem(UserText.ReadDocument(path, StateExport.Longest))
                     );
                     return RebuildAsync(run, [.. given], null, cancellation);
                 }

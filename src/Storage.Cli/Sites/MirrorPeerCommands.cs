@@ -83,7 +83,7 @@ internal static class MirrorPeerCommands
                     Token =
                         given.TrimStart().StartsWith(PeerToken.Prefix, StringComparison.Ordinal) && !File.Exists(given)
                             ? given
-                            : UserText.Decode(UserText.ReadFileOrInput(given, 1 << 20)),
+                            : UserText.ReadDocument(given, 1 << 20),
                     Site = OwnSiteOf(run),
                 };
                 Print(

@@ -99,9 +99,5 @@ internal static class TargetAddCommand
     private static Option<string?> Text(string name, string helpName, string description) =>
         new(name) { Description = description, HelpName = helpName };
 
-    // An empty file must not mean "no secret".
-    private static string ReadSecret(string? file) =>
-        file is null ? ""
-        : UserText.Decode(UserText.ReadFileOrInput(file, LongestSecretFile)).Trim() is { Length: > 0 } text ? text
-        : throw new OperatorException($"there is no secret in {(file == "-" ? "standard input" : file)}.");
+    private static string ReadSecret(string? file) => file is null ? "" : UserText.ReadSecret(file, LongestSecretFile);
 }

@@ -62,11 +62,7 @@ internal static class VolumeKeyCommands
                         $"passphrase of volume {run.Get(name)}",
                         cancellation
                     ),
-                    NewPassphrase = PassphraseOptions.Read(
-                        run.Get(PassphraseOptions.NewKeyFile),
-                        "new passphrase",
-                        twice: true
-                    ),
+                    NewPassphrase = PassphraseOptions.ReadNew(run.Get(PassphraseOptions.NewKeyFile), "new passphrase"),
                     Replace = replaces,
                     Duplicate = true,
                 };

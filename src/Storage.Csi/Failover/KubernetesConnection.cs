@@ -142,7 +142,10 @@ internal sealed class KubernetesConnection : IDisposable
 
     // The message for a bad header would show the token.
     private string ReadToken() =>
-        Read("token").Trim() is [_, ..] token && !token.AsSpan().ContainsAnyExceptInRange('!', '~')
+        Read("token").Trim() is var text
+        && (text.StartsWith("Bearer ", StringComparison.OrdinalIgnoreCase) ? text[7..].TrimStart() : text)
+            is [_, ..] token
+        && !token.AsSpan().ContainsAnyExceptInRange('!', '~')
             ? token
             : throw new OperatorException($"the file token in {_options.CredentialsFolder} holds no token.");
 

@@ -38,7 +38,9 @@ internal sealed class VolumeKeys(string? folder, string? command) : IVolumeKeys
     {
         try
         {
-            return await Task.Run(() => UserText.ReadFile(path, LongestPassphrase), cancellation).ConfigureAwait(false);
+            byte[] key = await Task.Run(() => UserText.ReadFile(path, LongestPassphrase), cancellation)
+                .ConfigureAwait(false);
+            return key.Length > 0 ? key : throw new IOException($"{path} is empty");
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

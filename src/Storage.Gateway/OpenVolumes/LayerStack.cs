@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Storage.Block;
+using Storage.Coding;
 using Storage.Luks;
 using Storage.Messaging;
 using Storage.Volumes;
@@ -141,11 +142,14 @@ internal sealed class LayerStack(
         {
             byte[] area = await LuksContainers.ReadContainerAsync(volume);
             LuksHeader header = LuksHeader.Read(area);
-            byte[] key = await options.Cpu.RunAsync(() => header.TryUnlock(passphrase, area))
+            byte[] key = await options.Cpu.RunAsync(() =>
+                PassphraseForms.Try(passphrase, form => header.TryUnlock(form, area))
+            )
                 ?? throw new VolumeException(
                     VolumeProblem.Invalid,
                     $"volume {name} is encrypted, and the passphrase that "
                         + $"{(clientKeys is null ? "this gateway has" : "was given")} for it is not the right one"
+                        + PassphraseForms.Tried
                 )
                 {
                     IsKeyFailure = true,

@@ -109,20 +109,9 @@ public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
         }
 
         byte version = new WireReader(file[Magic.Length..]).ReadVersion(FormatVersion, "the export");
-        var content = new byte[file.Length - ContentAt];
-        using AesGcm cipher = CipherOf(passphrase, file, out byte[] nonce);
-        try
-        {
-            cipher.Decrypt(nonce, file[ContentAt..], file[TagAt..ContentAt], content, file[..TagAt]);
-        }
-        catch (AuthenticationTagMismatchException e)
-        {
-            throw new OperatorException(
-                $"the passphrase is wrong{UserText.PassphraseHint(passphrase)}, or the file is damaged.",
-                e
-            );
-        }
-
+        byte[] whole = file.ToArray();
+        byte[] content = PassphraseForms.Try(passphrase.ToArray(), form => TryDecrypt(whole, form))
+            ?? throw new OperatorException($"the passphrase is wrong{PassphraseForms.Tried}, or the file is damaged.");
         var reader = new WireReader(content);
         return new StateExport(
             ClusterMap.Decode(reader.ReadBytes()),
@@ -161,6 +150,21 @@ public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
             file.AsSpan(..TagAt)
         );
         return file;
+    }
+
+    private static byte[]? TryDecrypt(ReadOnlySpan<byte> file, ReadOnlySpan<byte> passphrase)
+    {
+        var content = new byte[file.Length - ContentAt];
+        using AesGcm cipher = CipherOf(passphrase, file, out byte[] nonce);
+        try
+        {
+            cipher.Decrypt(nonce, file[ContentAt..], file[TagAt..ContentAt], content, file[..TagAt]);
+            return content;
+        }
+        catch (AuthenticationTagMismatchException)
+        {
+            return null;
+        }
     }
 
     // A passphrase from a file is the one that is typed on the day when that file is gone too.

@@ -19,9 +19,9 @@ public sealed class KeySlots(VolumeInfo volume, byte[] area)
     /// <summary>What each guess at a new passphrase is to cost; null for the default.</summary>
     public LuksKeyCost? Cost { get; init; }
 
-    /// <summary>Finds the data's key.</summary>
+    /// <summary>Finds the data's key, with any of a passphrase's <see cref="PassphraseForms"/>.</summary>
     /// <exception cref="VolumeException">The passphrase opens no slot.</exception>
-    public byte[] Unlock(byte[] passphrase) => Open(passphrase, most: 1).Key;
+    public byte[] Unlock(byte[] passphrase) => OpenWithAnyForm(passphrase).Key;
 
     /// <summary>Finds the first slot that a passphrase opens; null if it opens none.</summary>
     public int? Find(ReadOnlySpan<byte> passphrase) => Header.FindSlot(passphrase, area);
@@ -35,7 +35,7 @@ public sealed class KeySlots(VolumeInfo volume, byte[] area)
     public KeySlotChange PrepareAddition(byte[] known, Func<byte[]> added, bool replaces)
     {
         RefuseSnapshot();
-        (byte[] key, IReadOnlyList<LuksSlot> slots) = Open(known, replaces ? LuksHeader.MostSlots : 1);
+        (byte[] key, IReadOnlyList<LuksSlot> slots) = replaces ? OpenAll(known) : OpenWithAnyForm(known);
         return new KeySlotChange(volume, slots, LuksSealedKey.Seal(key, added(), Cost), replaces);
     }
 
@@ -44,7 +44,7 @@ public sealed class KeySlots(VolumeInfo volume, byte[] area)
     public KeySlotChange PrepareRemoval(byte[] passphrase)
     {
         RefuseSnapshot();
-        return new KeySlotChange(volume, Open(passphrase, LuksHeader.MostSlots).Slots, null, true);
+        return new KeySlotChange(volume, OpenAll(passphrase).Slots, null, true);
     }
 
     /// <summary>Prepares to empty a slot.</summary>
@@ -58,12 +58,16 @@ public sealed class KeySlots(VolumeInfo volume, byte[] area)
 
     private void RefuseSnapshot() => VolumeGuards.RefuseSnapshot(volume.Name with { Snapshot = volume.Snapshot?.Name });
 
-    private (byte[] Key, IReadOnlyList<LuksSlot> Slots) Open(byte[] passphrase, int most) =>
-        Header.Unlock(passphrase, area, most)
-        ?? throw new VolumeException(
-            VolumeProblem.Invalid,
-            $"that is no passphrase of volume {volume.Name}{UserText.PassphraseHint(passphrase)}."
-        );
+    private (byte[] Key, IReadOnlyList<LuksSlot> Slots) OpenWithAnyForm(byte[] passphrase) =>
+        PassphraseForms.Try(passphrase, form => Header.Unlock(form, area, most: 1)?.ToTuple())?.ToValueTuple()
+        ?? throw Wrong(PassphraseForms.Tried);
+
+    // What removes slots takes the passphrase as it is: another form of it may have a slot that shall stay.
+    private (byte[] Key, IReadOnlyList<LuksSlot> Slots) OpenAll(byte[] passphrase) =>
+        Header.Unlock(passphrase, area) ?? throw Wrong(UserText.PassphraseHint(passphrase));
+
+    private VolumeException Wrong(string hint) =>
+        new(VolumeProblem.Invalid, $"that is no passphrase of volume {volume.Name}{hint}.");
 }
 
 /// <summary>A change of key slots that is prepared, for <see cref="VolumePassphrases.ApplyAsync"/>.</summary>

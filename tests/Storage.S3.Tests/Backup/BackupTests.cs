@@ -28,6 +28,20 @@ public sealed class BackupTests
         Assert.Equal(image.Content, await repository.RestoreAsync(await repository.BackUpAsync(image)));
     }
 
+    [Theory]
+    [InlineData("word\n", "word")]
+    [InlineData("word", "\ufeffword \r\n")]
+    public void APassphraseOpensBackupsHoweverItsFileEnds(string set, string given)
+    {
+        var settings = RepositorySettings.Create(System.Text.Encoding.UTF8.GetBytes(set), memoryKiB: 64);
+
+        Assert.Equal(
+            settings.Unlock(System.Text.Encoding.UTF8.GetBytes(set)),
+            settings.Unlock(System.Text.Encoding.UTF8.GetBytes(given))
+        );
+        Assert.Throws<BackupException>(() => settings.Unlock([.. "other"u8]));
+    }
+
     [Fact]
     public async Task OnlyWhatHasChangedIsReadAndStored()
     {
