@@ -12,7 +12,7 @@ public sealed class S3Bucket : IBucket, IDisposable
 {
     private const int LongestObject = 1 << 30;
 
-    private readonly HttpMessageInvoker _connections = StoreClient.NewConnections(usesProxy: true, Encoding.UTF8);
+    private readonly HttpMessageInvoker _connections;
     private readonly StoreClient _client;
     private readonly TimeSpan _settling;
     private readonly string _bucket;
@@ -26,6 +26,7 @@ public sealed class S3Bucket : IBucket, IDisposable
     /// <param name="notice">Hears why requests are being repeated; or null.</param>
     public S3Bucket(BucketAddress address, string prefix, IKeySource keys, RetryPolicy policy, Action<string>? notice)
     {
+        _connections = StoreClient.NewConnections(usesProxy: true, Encoding.UTF8, address.CaPem);
         _client = new StoreClient(_connections, address, keys, policy, TimeProvider.System) { Notice = notice };
         _settling = policy.FirstPause * 6;
         _bucket = address.Bucket;
@@ -42,15 +43,25 @@ public sealed class S3Bucket : IBucket, IDisposable
     /// <param name="credentials">File with keys, as of the AWS CLI; null for <c>$AWS_ACCESS_KEY_ID</c> and
     /// <c>$AWS_SECRET_ACCESS_KEY</c>, else the AWS CLI's own file.</param>
     /// <param name="notice">Hears why requests are being repeated; or null.</param>
+    /// <param name="caPem">The store's authorities; null for those of the system.</param>
     /// <exception cref="BackupException">The place makes no sense, or there are no keys.</exception>
-    public static S3Bucket Open(string place, string? endpoint, string? credentials, Action<string>? notice = null)
+    public static S3Bucket Open(
+        string place,
+        string? endpoint,
+        string? credentials,
+        Action<string>? notice = null,
+        string? caPem = null
+    )
     {
         (string bucket, string prefix) = SplitPlace(place);
         try
         {
             var profile = new AwsProfile(credentials);
             return new S3Bucket(
-                profile.FindAddress(bucket, endpoint),
+                profile.FindAddress(bucket, endpoint) with
+                {
+                    CaPem = caPem,
+                },
                 prefix,
                 profile.FindKeys(TimeProvider.System),
                 RetryPolicy.Patient,
@@ -310,8 +321,8 @@ public sealed class S3Bucket : IBucket, IDisposable
         {
             { Status: > 0 } => $"the store answers {error.Status} {error.Code}",
             { IsTransient: true } => "the store does not answer",
-            { IsUntrusted: true } => "the store's certificate is not trusted; an operator can name its authority in "
-                + "SSL_CERT_FILE, for the gateways too",
+            { IsUntrusted: true } => "the store's certificate is not trusted; an operator can name its authority with "
+                + "'storage volume backup target add --replace --ca-file'",
             _ => "the store cannot be used, or the object was replaced meanwhile",
         };
 }

@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
+using Storage.Hosting.Configuration;
 using Storage.Invariants;
 using Storage.Observability;
 using Storage.Reactor;
@@ -62,7 +63,7 @@ public static class DaemonHost
         IDisposable? traces;
         try
         {
-            traces = role is "mon" or "osd" ? null : TraceExport.Start(name);
+            traces = role is "mon" or "osd" ? null : TraceExport.Start(name, context.Warn);
             daemon = create(context);
             await daemon.StartAsync(signals.Stopping).ConfigureAwait(false);
         }
@@ -83,6 +84,11 @@ public static class DaemonHost
         }
 
         context.Log.LogInformation("{Daemon} started, process {Process}", name, Environment.ProcessId);
+        if (settings.Home.Node is not null && UnitOptionsFile.FindFault(NodeFile.DefaultFolder) is { } fault)
+        {
+            context.Warn(fault);
+        }
+
         NoteBuild(context, ProgramBuild.Note);
         if ((role == Rpc.Admin.Crash.WholeCluster ? context.Home.Folder : context.Home.Own) is { } folder)
         {

@@ -85,6 +85,10 @@ public sealed record S3Options
     /// path. Null for none.</summary>
     public string? Webhooks { get; init; }
 
+    /// <summary>Authorities that vouch for webhooks and identity providers beside those of the system, as PEM; or null.
+    /// </summary>
+    public string? CaPem { get; init; }
+
     /// <summary>How long lines of access logs wait for others before they are written. Default 5 seconds.</summary>
     public TimeSpan LogDelay { get; init; } = TimeSpan.FromSeconds(5);
 

@@ -3,6 +3,7 @@ using Grpc.Core;
 using Storage.Cli.Commands;
 using Storage.Nodes.Benchmark;
 using Storage.Nodes.Results;
+using Storage.Security;
 using Storage.Services;
 
 namespace Storage.Cli.Admin;
@@ -63,6 +64,11 @@ internal sealed class BenchCommand
             $"Volumes that are loaded at once, each by a core of its own: 1 to {BenchSettings.MostJobs}. Default: one "
             + "for three OSDs, up to 16 and to half of this machine's cores.",
     };
+    private readonly Option<string?> _caFile = new("--ca-file")
+    {
+        Description = "Authorities of the S3 gateways' certificates beside the cluster's and the system's, as PEM.",
+        HelpName = "FILE",
+    };
     private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Also load a cluster that is in use." };
     private readonly Option<bool> _clean = new("--clean")
     {
@@ -92,6 +98,7 @@ internal sealed class BenchCommand
             _blockSize,
             _depth,
             _jobs,
+            _caFile,
             _yes,
             _clean,
         };
@@ -112,6 +119,7 @@ internal sealed class BenchCommand
             {
                 Warn = BenchView.Warn,
                 Progress = view.Show,
+                CaPem = OutsideTrust.ReadFile(run.Get(_caFile)),
             };
             if (run.Get(_clean))
             {

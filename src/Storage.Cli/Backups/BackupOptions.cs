@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Storage.Cli.Buckets;
 using Storage.Cli.Commands;
 using Storage.Cli.Volumes;
 using Storage.Contracts;
@@ -60,7 +61,9 @@ internal static class BackupOptions
     /// <summary>Adds the options that name a bucket or a target.</summary>
     public static Verb WithBucket(this Verb verb)
     {
-        foreach (Option option in (Option[])[s_bucket, s_endpoint, s_credentials, s_keyFile, s_target])
+        foreach (
+            Option option in (Option[])[s_bucket, s_endpoint, s_credentials, OtherStore.CaFile, s_keyFile, s_target]
+        )
         {
             verb.Add(option);
         }
@@ -88,7 +91,9 @@ internal static class BackupOptions
     {
         if (run.Has(s_target))
         {
-            return ((Option[])[s_bucket, s_endpoint, s_credentials, s_keyFile]).FirstOrDefault(run.Has) is { } other
+            return
+                ((Option[])[s_bucket, s_endpoint, s_credentials, OtherStore.CaFile, s_keyFile]).FirstOrDefault(run.Has)
+                    is { } other
                 ? throw new OperatorException($"a target has its own bucket and keys: leave {other.Name} out.")
                 : null;
         }
@@ -98,8 +103,13 @@ internal static class BackupOptions
             ?? throw new OperatorException(
                 $"name a bucket with --bucket, or in ${BucketVariable}; or a target with --target."
             );
-        byte[]? passphrase = run.Get(s_keyFile) is { } file ? PassphraseOptions.Read(file, "").ToByteArray() : null;
-        return new DirectBucket(place, run.Get(s_endpoint), run.Get(s_credentials), passphrase);
+        byte[]? passphrase = run.Get(s_keyFile) is { } file
+            ? PassphraseOptions.ReadOfBackups(file).ToByteArray()
+            : null;
+        return new DirectBucket(place, run.Get(s_endpoint), run.Get(s_credentials), passphrase)
+        {
+            CaPem = OtherStore.ReadCaFile(run),
+        };
     }
 
     /// <summary>The rules of the options <c>--keep-…</c>.</summary>

@@ -75,6 +75,7 @@ internal static class BackupTargetCommands
             s_endpoint,
             credentials,
             region,
+            OtherStore.CaFile,
             s_keyFile,
             s_allow,
             s_readOnly,
@@ -91,6 +92,7 @@ internal static class BackupTargetCommands
                     Url = run.Get(url),
                     Endpoint = run.Get(s_endpoint) ?? profile.FindEndpoint() ?? "",
                     Region = OtherStore.ReadRegion(run, region, profile),
+                    CaPem = OtherStore.ReadCaFile(run),
                     AccessKey = keys.AccessKey,
                     SecretKey = keys.SecretKey,
                     Allow = { run.Get(s_allow) },
@@ -100,7 +102,7 @@ internal static class BackupTargetCommands
                 };
                 if (run.Get(s_keyFile) is { } file)
                 {
-                    request.Passphrase = PassphraseOptions.Read(file, "");
+                    request.Passphrase = PassphraseOptions.ReadOfBackups(file);
                 }
 
                 BackupTarget target = await run.CallAsync(

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.S3Client.Credentials;
+using Storage.Security;
 
 namespace Storage.Cli.Buckets;
 
@@ -15,6 +16,16 @@ internal static class OtherStore
                 + "$AWS_SECRET_ACCESS_KEY, else ~/.aws/credentials.",
             HelpName = "FILE",
         };
+
+    public static Option<string?> CaFile { get; } =
+        new("--ca-file")
+        {
+            Description = "The authorities of the store's certificate, as PEM. Default: those of the system.",
+            HelpName = "FILE",
+        };
+
+    /// <summary>The authorities of <see cref="CaFile"/> as PEM; empty if it is not given.</summary>
+    public static string ReadCaFile(Invocation run) => OutsideTrust.ReadFile(run.Get(CaFile));
 
     public static Option<string> Region() =>
         new("--region")

@@ -44,6 +44,7 @@ internal static class S3ImportCommand
             user,
             credentials,
             region,
+            OtherStore.CaFile,
             unverified,
         }.Does(
             async (run, cancellation) =>
@@ -57,6 +58,7 @@ internal static class S3ImportCommand
                     OtherStore.ReadRegion(run, region, profile)
                 )
                 {
+                    CaPem = OtherStore.ReadCaFile(run),
                     To = run.Get(to),
                     User = run.Get(user),
                     AcceptUnverified = run.Get(unverified),

@@ -42,6 +42,7 @@ internal static class S3RemoteCommands
             everybody,
             credentials,
             region,
+            OtherStore.CaFile,
         }.Does(
             async (run, cancellation) =>
             {
@@ -52,6 +53,7 @@ internal static class S3RemoteCommands
                     Name = run.Get(name),
                     Url = run.Get(address),
                     Region = OtherStore.ReadRegion(run, region, profile),
+                    CaPem = OtherStore.ReadCaFile(run),
                     AllUsers = run.Get(everybody),
                     AccessKey = keys.AccessKey,
                     SecretKey = keys.SecretKey,

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.Daemons;
 using Storage.S3;
+using Storage.Security;
 
 namespace Storage.Cli.Daemons;
 
@@ -51,6 +52,11 @@ internal static class S3DaemonVerbs
             Description = "Addresses of OpenID Connect providers and their keys, with commas; default none.",
             HelpName = "URL",
         };
+        var authorities = new Option<string?>("--ca-file")
+        {
+            Description = "Authorities of webhooks and identity providers beside those of the system, as PEM.",
+            HelpName = "FILE",
+        };
         var certificate = new Option<string?>("--certificate")
         {
             Description = "Certificate to serve HTTPS with, PEM; default the node's, else plain HTTP.",
@@ -75,6 +81,7 @@ internal static class S3DaemonVerbs
             connections,
             webhooks,
             providers,
+            authorities,
             websites,
             certificate,
             certificateKey,
@@ -93,6 +100,7 @@ internal static class S3DaemonVerbs
                         WebsiteDomain = run.Get(websites),
                         Webhooks = AddressesOf(webhooks.Name, run.Get(webhooks)),
                         IdentityProviders = AddressesOf(providers.Name, run.Get(providers)),
+                        CaPem = OutsideTrust.ReadFile(run.Get(authorities), longest: 1 << 20),
                         SmallObjectBytes = run.Get(small) is { } largest
                             ? SmallBytes(largest)
                             : options.SmallObjectBytes,

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.Monitor.Logins;
 using Storage.Rpc.Admin;
+using Storage.Security;
 using static Storage.Cli.Monitoring.LoginCommands;
 
 namespace Storage.Cli.Monitoring;
@@ -109,7 +110,8 @@ internal static class LoginAddCommands
             {
                 LoginProvider provider = read(run);
                 (provider.Name, provider.Url) = (run.Get(name), run.Get(url));
-                (provider.Secret, provider.CaPem) = (ReadFile(run.Get(secret)), ReadFile(run.Get(authority)));
+                provider.Secret = run.Get(secret) is { } file ? UserText.ReadSecret(file, 32 << 10) : "";
+                provider.CaPem = OutsideTrust.ReadFile(run.Get(authority));
                 provider.OutWithinSeconds = run.Get(limit) is { } text
                     ? (uint)Durations.Parse(text, most: TimeSpan.FromHours(12), warn: ServiceCalls.Warn).TotalSeconds
                     : LoginRules.DefaultOutWithinSeconds;
@@ -122,10 +124,5 @@ internal static class LoginAddCommands
                 );
             }
         );
-
-        static string ReadFile(string? file) =>
-            file is null ? ""
-            : UserText.Decode(UserText.ReadFileOrInput(file, 32 << 10)).TrimEnd('\r', '\n') is [_, ..] content ? content
-            : throw new OperatorException($"{file} is empty.");
     }
 }

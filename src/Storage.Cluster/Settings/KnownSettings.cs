@@ -416,6 +416,15 @@ public static class KnownSettings
             "The monitors keep only the newest entries themselves."
         );
 
+    public static Setting<string?> AuditSyslogCaFile { get; } =
+        Declare(
+            "audit_syslog_ca_file",
+            FilePath(),
+            "",
+            "a file on each monitor's machine with the authorities of that server's certificate, as PEM",
+            "Without it, the machine's authorities count."
+        );
+
     public static Setting<int> ShareFirstPort { get; } =
         Declare(
             "share_first_port",

@@ -132,6 +132,11 @@ internal static class SettingValues
             NetworkRanges.Parse(text) is { } ranges ? (true, ranges) : default
         );
 
+    public static SettingValues<string?> FilePath() =>
+        new("", "an absolute path", "is a path that begins with /", text =>
+            text is ['/', ..] && !text.Any(char.IsControl) ? (true, text) : default
+        );
+
     public static SettingValues<Uri?> SyslogServer() =>
         new(
             "",

@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Net.Security;
-using System.Security.Cryptography.X509Certificates;
 using Storage.Rpc.Admin;
+using Storage.Security;
 
 namespace Storage.Daemons.Logins;
 
@@ -54,21 +54,8 @@ internal abstract class ProviderClient(LoginProvider provider, TimeProvider time
     /// <summary>Whether an exception comes from the provider or the way to it, and not from a bug.</summary>
     protected abstract bool IsProviderFault(Exception failure);
 
-    protected SslClientAuthenticationOptions NewTlsOptions()
-    {
-        var options = new SslClientAuthenticationOptions();
-        if (provider.CaPem.Length > 0)
-        {
-            options.CertificateChainPolicy = new X509ChainPolicy
-            {
-                TrustMode = X509ChainTrustMode.CustomRootTrust,
-                RevocationMode = X509RevocationMode.NoCheck,
-            };
-            options.CertificateChainPolicy.CustomTrustStore.ImportFromPem(provider.CaPem);
-        }
-
-        return options;
-    }
+    protected SslClientAuthenticationOptions NewTlsOptions() =>
+        new OutsideTrust(provider.CaPem, "--ca-file").NewOptions();
 
     /// <summary>Limits the time and the number of calls, so that a provider that hangs holds little of the monitor.
     /// </summary>

@@ -222,7 +222,8 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
             limit.CancelAfter(s_patience);
             try
             {
-                await SyslogSender.SendAsync(server, next.Entries, view.Map.Fsid, limit.Token);
+                string? caFile = KnownSettings.AuditSyslogCaFile.In(view.Map);
+                await SyslogSender.SendAsync(server, next.Entries, view.Map.Fsid, caFile, limit.Token);
             }
             catch (Exception e) when (!ending.IsCancellationRequested)
             {

@@ -2,27 +2,31 @@ using System.Net;
 using Storage.Rpc.Admin;
 using Storage.S3Client;
 using Storage.S3Client.Credentials;
+using Storage.Security;
 
 namespace Storage.Nodes.Benchmark;
 
 /// <summary>Connects a benchmark to the cluster's S3 gateways.</summary>
-internal sealed class BenchGateways : IDisposable
+/// <param name="caPem">The authorities that vouch for them beside those of the system; may be empty.</param>
+internal sealed class BenchGateways(string caPem) : IDisposable
 {
     private static readonly RetryPolicy s_once = new(1, TimeSpan.FromSeconds(10), TimeSpan.Zero);
 
-    // A gateway may show an operator's certificate for a name that the cluster does not know. Only random data and
-    // signatures of the scratch user are sent, and never a secret, so any certificate will do.
-#pragma warning disable CA5359
+    // A gateway is called by its address, and may show an operator's certificate for a name that the cluster does not
+    // know.
     private readonly HttpMessageInvoker _http = new(
         new SocketsHttpHandler
         {
             AllowAutoRedirect = false,
             UseCookies = false,
             UseProxy = false,
-            SslOptions = { RemoteCertificateValidationCallback = static (_, _, _, _) => true },
+            SslOptions = new OutsideTrust(caPem, "--ca-file")
+            {
+                IncludesSystem = true,
+                IgnoresName = true,
+            }.NewOptions(),
         }
     );
-#pragma warning restore CA5359
 
     /// <summary>Where this machine reaches a gateway, as <c>HOST:PORT</c>; null if it cannot tell, or if the gateway
     /// listens only on the loopback address of another machine.</summary>
@@ -82,7 +86,7 @@ internal sealed class BenchGateways : IDisposable
                 }
                 catch (StoreException e)
                 {
-                    failures.Add(e.Message);
+                    failures.Add(e.Message.TrimEnd('.'));
                 }
             }
 

@@ -7,6 +7,7 @@ using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 using Storage.S3Client;
 using Storage.S3Client.Credentials;
+using Storage.Security;
 using Storage.Services;
 
 namespace Storage.Nodes.Benchmark;
@@ -32,6 +33,9 @@ public sealed class ClusterBench(ClusterFile cluster, ClientSession session, Adm
 
     /// <summary>Takes what is being done, and the share of that which is done if it is known.</summary>
     public Action<string, double?> Progress { get; init; } = static (_, _) => { };
+
+    /// <summary>Authorities of the S3 gateways beside the cluster's and the system's, as PEM; may be empty.</summary>
+    public string CaPem { get; init; } = "";
 
     private static string Holder => $"a benchmark at {Environment.MachineName}, process {Environment.ProcessId}";
 
@@ -229,7 +233,9 @@ public sealed class ClusterBench(ClusterFile cluster, ClientSession session, Adm
             scratch.CreateBucketAsync(run.Settings.BucketPool, cancellation)
         );
         var bucket = new BucketAddress(null, scratch.Name, await cluster.ReadS3RegionAsync(admin, cancellation));
-        using var connections = new BenchGateways();
+        using var connections = new BenchGateways(
+            $"{CaPem}\n{new IdentityFolder(cluster.Folder).Current?.Trust.ToPem()}".Trim()
+        );
         (StoreClient[] gateways, string[] failures) = await connections.ConnectAsync(
             addresses,
             bucket,

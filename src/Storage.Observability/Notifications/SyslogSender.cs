@@ -3,7 +3,9 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Text;
 using System.Text.Json.Nodes;
+using Storage.Cluster;
 using Storage.Rpc.Admin;
+using Storage.Security;
 
 namespace Storage.Observability;
 
@@ -19,6 +21,7 @@ public static class SyslogSender
     /// <param name="server">With the scheme <c>udp</c>, <c>tcp</c> or <c>tls</c>, and a port.</param>
     /// <param name="entries">The entries.</param>
     /// <param name="cluster">The cluster's UUID.</param>
+    /// <param name="caFile">A file with the authorities of a <c>tls</c> server; null for those of the system.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="SocketException">The server cannot be reached.</exception>
     /// <exception cref="IOException">The connection broke.</exception>
@@ -26,6 +29,7 @@ public static class SyslogSender
         Uri server,
         IEnumerable<AuditEntry> entries,
         Guid cluster,
+        string? caFile,
         CancellationToken cancellation
     )
     {
@@ -49,12 +53,17 @@ public static class SyslogSender
         await using var plain = new NetworkStream(socket);
         await using SslStream? secure =
             server.Scheme == "tls" ? new SslStream(plain, leaveInnerStreamOpen: true) : null;
-        await (
-            secure?.AuthenticateAsClientAsync(
-                new SslClientAuthenticationOptions { TargetHost = server.IdnHost },
-                cancellation
-            ) ?? Task.CompletedTask
-        );
+        if (secure is not null)
+        {
+            string pem = OutsideTrust.ReadFile(caFile, longest: 1 << 20);
+            SslClientAuthenticationOptions tls = new OutsideTrust(
+                pem,
+                KnownSettings.AuditSyslogCaFile.Name
+            ).NewOptions();
+            tls.TargetHost = server.IdnHost;
+            await secure.AuthenticateAsClientAsync(tls, cancellation);
+        }
+
         byte[] all =
         [
             .. lines.SelectMany(line =>

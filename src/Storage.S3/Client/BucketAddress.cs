@@ -12,6 +12,9 @@ public sealed record BucketAddress(Uri? Endpoint, string Bucket, string Region)
     /// <summary>At AWS: use the endpoints that have IPv6 addresses too.</summary>
     public bool UsesDualStack { get; init; }
 
+    /// <summary>The authorities that vouch for the store, as PEM; null for those of the system.</summary>
+    public string? CaPem { get; init; }
+
     /// <summary>Scheme, host and port of requests.</summary>
     public string Origin =>
         Endpoint?.GetLeftPart(UriPartial.Authority)

@@ -1,6 +1,7 @@
 using System.Text;
 using Storage.S3Client.Credentials;
 using Storage.S3Client.Transfer;
+using Storage.Security;
 
 namespace Storage.S3Client;
 
@@ -46,13 +47,15 @@ public sealed class StoreClient(
     /// <summary>Makes a pool of connections, which any number of clients may share.</summary>
     /// <param name="usesProxy">Whether to obey <c>HTTPS_PROXY</c>, <c>HTTP_PROXY</c> and <c>NO_PROXY</c>.</param>
     /// <param name="headers">The encoding of the headers of answers.</param>
-    public static HttpMessageInvoker NewConnections(bool usesProxy, Encoding headers) =>
+    /// <param name="caPem">The store's authorities; null for those of the system.</param>
+    public static HttpMessageInvoker NewConnections(bool usesProxy, Encoding headers, string? caPem = null) =>
         new(
             new SocketsHttpHandler
             {
                 AllowAutoRedirect = false,
                 UseCookies = false,
                 UseProxy = usesProxy,
+                SslOptions = new OutsideTrust(caPem, "--ca-file").NewOptions(),
                 RequestHeaderEncodingSelector = (_, _) => Encoding.UTF8,
                 ResponseHeaderEncodingSelector = (_, _) => headers,
                 ConnectTimeout = TimeSpan.FromSeconds(15),

@@ -21,6 +21,9 @@ public sealed record ImportRequest(
     /// <summary>The token that goes with temporary <see cref="Keys"/>, or null.</summary>
     public string? SessionToken { get; init; }
 
+    /// <summary>The authorities that vouch for the store, as PEM; null for those of the system.</summary>
+    public string? CaPem { get; init; }
+
     /// <summary>Take objects whose entity tag does not fit their data, if two readings agree, and objects whose tags or
     /// locks the keys may not read.</summary>
     public bool AcceptsUnverified { get; init; }

@@ -28,9 +28,13 @@ internal sealed record ImportSource : IVersioned
     /// <summary>The token of temporary credentials, or null.</summary>
     public string? SessionToken { get; init; }
 
+    /// <summary>The authorities that vouch for the store, as PEM; null for those of the system.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? CaPem { get; init; }
+
     /// <summary>The bucket there, with what it takes to read it.</summary>
     [JsonIgnore]
-    public StoreAddress Address => new(Endpoint, SourceBucket, Region, AccessKey, SecretKey, SessionToken);
+    public StoreAddress Address => new(Endpoint, SourceBucket, Region, AccessKey, SecretKey, SessionToken, CaPem);
 
     /// <summary>The last key whose versions are all listed here; empty before the first.</summary>
     public string ListedTo { get; init; } = "";

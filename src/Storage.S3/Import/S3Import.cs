@@ -87,6 +87,7 @@ public sealed class S3Import
     /// <param name="endpoint">The store, <c>http://HOST:PORT</c>.</param>
     /// <param name="keys">Who asks.</param>
     /// <param name="region">The region that the store expects.</param>
+    /// <param name="caPem">The store's authorities; null for those of the system.</param>
     /// <param name="notice">Hears why requests are being repeated.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The names of those that the keys may see, in order.</returns>
@@ -95,12 +96,13 @@ public sealed class S3Import
         Uri endpoint,
         StoreKeys keys,
         string region,
+        string? caPem,
         Action<string> notice,
         CancellationToken cancellation
     )
     {
         string origin = endpoint.GetLeftPart(UriPartial.Authority);
-        var address = new StoreAddress(origin, "", region, keys.AccessKey, keys.SecretKey, keys.SessionToken);
+        var address = new StoreAddress(origin, "", region, keys.AccessKey, keys.SecretKey, keys.SessionToken, caPem);
         return StoreLister.ListAsync(new RemoteBucket(address, _time, Policy, notice).Client, cancellation);
     }
 
@@ -142,6 +144,7 @@ public sealed class S3Import
             AccessKey = request.Keys.AccessKey,
             SecretKey = request.Keys.SecretKey,
             SessionToken = request.SessionToken,
+            CaPem = request.CaPem,
         };
         var store = new RemoteBucket(wanted.Address, _time, Policy, request.Notice);
         SourceSettings settings = await SourceSettings.ReadAsync(_buckets, store, cancellation);
@@ -288,6 +291,7 @@ public sealed class S3Import
                 AccessKey = wanted.AccessKey,
                 SecretKey = wanted.SecretKey,
                 SessionToken = wanted.SessionToken,
+                CaPem = wanted.CaPem,
             };
             if (await claim.TryWriteAsync(next, cancellation))
             {

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net.Http.Headers;
 using System.Xml.Linq;
@@ -15,13 +16,15 @@ namespace Storage.S3.Remote;
 /// <param name="AccessKey">Who asks.</param>
 /// <param name="SecretKey">What requests are signed with.</param>
 /// <param name="SessionToken">The token of temporary credentials, or null.</param>
+/// <param name="CaPem">The store's authorities; null for those of the system.</param>
 internal sealed record StoreAddress(
     string Endpoint,
     string Bucket,
     string Region,
     string AccessKey,
     string SecretKey,
-    string? SessionToken = null
+    string? SessionToken = null,
+    string? CaPem = null
 );
 
 /// <summary>A bucket of another S3 store in the gateway's terms. Time limits and repetitions are those of
@@ -38,10 +41,8 @@ internal sealed class RemoteBucket(
     Action<string>? notice = null
 )
 {
-    private static readonly HttpMessageInvoker s_connections = StoreClient.NewConnections(
-        usesProxy: false,
-        HeaderText.Incoming
-    );
+    // One pool for each set of authorities that operators have given.
+    private static readonly ConcurrentDictionary<string, HttpMessageInvoker> s_connections = new();
 
     /// <summary>The store's address.</summary>
     internal string Address => store.Endpoint;
@@ -49,7 +50,9 @@ internal sealed class RemoteBucket(
     /// <summary>The client below, whose refusals are <see cref="StoreException"/>s.</summary>
     internal StoreClient Client { get; } =
         new(
-            s_connections,
+            s_connections.GetOrAdd(store.CaPem ?? "", static pem =>
+                StoreClient.NewConnections(usesProxy: false, HeaderText.Incoming, pem)
+            ),
             new BucketAddress(new Uri(store.Endpoint), store.Bucket, store.Region),
             new StoreKeys(store.AccessKey, store.SecretKey, store.SessionToken),
             policy ?? RetryPolicy.Brief,

@@ -37,13 +37,18 @@ public sealed record RemoteStore : IVersioned
     /// <summary>What requests to it are signed with.</summary>
     public required AccessKeyPair Keys { get; init; }
 
+    /// <summary>The authorities that vouch for the store, as PEM; null for those of the system.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? CaPem { get; init; }
+
     internal bool Serves(string owner) => User is null || User == owner;
 
     /// <summary>Whether the other side cannot tell requests under this name from those under another.</summary>
     internal bool IsSameAs(RemoteStore other) =>
         Endpoint.Equals(other.Endpoint, StringComparison.OrdinalIgnoreCase) && Keys.AccessKey == other.Keys.AccessKey;
 
-    internal StoreAddress BucketOf(string bucket) => new(Endpoint, bucket, Region, Keys.AccessKey, Keys.SecretKey);
+    internal StoreAddress BucketOf(string bucket) =>
+        new(Endpoint, bucket, Region, Keys.AccessKey, Keys.SecretKey, CaPem: CaPem);
 }
 
 /// <summary>The stores that operators let gateways copy to: entries of the object <c>remotes</c>. Entries

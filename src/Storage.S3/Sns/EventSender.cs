@@ -17,6 +17,7 @@ internal sealed partial class EventSender(
     Pool pool,
     TopicStore topics,
     AllowedAddresses webhooks,
+    HttpClient http,
     TimeProvider time,
     ILogger logger
 )
@@ -27,19 +28,6 @@ internal sealed partial class EventSender(
 
     // So often the queues of other gateways are looked for.
     private static readonly TimeSpan s_round = TimeSpan.FromMinutes(1);
-
-    // It goes where it is sent and nowhere else.
-    private static readonly HttpClient s_http = new(
-        new SocketsHttpHandler
-        {
-            AllowAutoRedirect = false,
-            UseProxy = false,
-            PooledConnectionLifetime = TimeSpan.FromMinutes(1), // a host's address may change
-        }
-    )
-    {
-        Timeout = TimeSpan.FromSeconds(10),
-    };
 
     private readonly WorkLease _lease = new(pool, "sender", time);
     private readonly Channel<string> _wanted = Channel.CreateUnbounded<string>();
@@ -228,7 +216,7 @@ internal sealed partial class EventSender(
         };
 
         // The answer's body says nothing that matters, and may be of any length.
-        using HttpResponseMessage answer = await s_http.SendAsync(
+        using HttpResponseMessage answer = await http.SendAsync(
             request,
             HttpCompletionOption.ResponseHeadersRead,
             cancellation

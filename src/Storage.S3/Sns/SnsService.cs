@@ -32,7 +32,7 @@ internal sealed class SnsService : ITopics
         _region = options.Region;
         _time = time;
         _topics = new TopicStore(pool);
-        _sender = new EventSender(pool, _topics, webhooks, time, logger);
+        _sender = new EventSender(pool, _topics, webhooks, OutgoingCalls.For(options), time, logger);
         Actions = new TopicActions(_topics, iam.Identities, webhooks, options.Region);
     }
 

@@ -14,7 +14,12 @@ internal sealed class StsService(IamService iam, S3Options options, TimeProvider
     // A role's session that takes a role gets no longer one, whatever that role allows.
     private const int LongestChainedSession = 3600;
 
-    private readonly WebTokens _webTokens = new(iam.Providers, new AllowedAddresses(options.IdentityProviders), time);
+    private readonly WebTokens _webTokens = new(
+        iam.Providers,
+        new AllowedAddresses(options.IdentityProviders),
+        OutgoingCalls.For(options),
+        time
+    );
 
     public string Service => "sts";
 

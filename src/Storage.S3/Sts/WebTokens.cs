@@ -1,3 +1,4 @@
+using System.Security.Authentication;
 using System.Text.Json;
 using Microsoft.IdentityModel.JsonWebTokens;
 using Microsoft.IdentityModel.Tokens;
@@ -19,7 +20,12 @@ internal sealed record WebIdentity(
 );
 
 /// <summary>Checks OpenID Connect tokens with the keys that their provider publishes.</summary>
-internal sealed class WebTokens(IdentityProviders providers, AllowedAddresses allowed, TimeProvider time)
+internal sealed class WebTokens(
+    IdentityProviders providers,
+    AllowedAddresses allowed,
+    HttpClient http,
+    TimeProvider time
+)
 {
     private const int LongestToken = 20_000;
     private const int MostRemembered = 1000;
@@ -27,15 +33,6 @@ internal sealed class WebTokens(IdentityProviders providers, AllowedAddresses al
 
     // Anybody may send a token with an unknown key; the provider is not asked more often for that.
     private static readonly TimeSpan s_betweenFetches = TimeSpan.FromSeconds(5);
-
-    // A redirect could lead to an address that is not allowed.
-    private static readonly HttpClient s_http = new(
-        new SocketsHttpHandler { AllowAutoRedirect = false, UseProxy = false }
-    )
-    {
-        Timeout = TimeSpan.FromSeconds(10),
-        MaxResponseContentBufferSize = 1 << 20,
-    };
 
     private readonly Dictionary<string, (Task<IList<SecurityKey>> Keys, long Since)> _fetched = [];
 
@@ -137,12 +134,16 @@ internal sealed class WebTokens(IdentityProviders providers, AllowedAddresses al
                         or ArgumentException
             )
         {
-            throw new IamException("IDPCommunicationError", 400, $"The keys of {url} cannot be had: {error.Message}");
+            throw new IamException(
+                "IDPCommunicationError",
+                400,
+                $"The keys of {url} cannot be had: {(error.InnerException as AuthenticationException ?? error).Message}"
+            );
         }
     }
 
     private Task<string> GetAsync(string address) =>
-        s_http.GetStringAsync(
+        http.GetStringAsync(
             allowed.Find(address) ?? throw new HttpRequestException($"{address} is not allowed by --identity-providers")
         );
 

@@ -194,7 +194,7 @@ internal sealed class BackupAccess
         BackupFailures.OffLoopAsync(async () =>
         {
             using S3Bucket bucket = _target?.Open(policy, OperatorNotice, hidesStore: !TellsAll)
-                ?? S3Bucket.Open(_direct!.Place, _direct.Endpoint, _direct.CredentialsFile, Caller.Warn);
+                ?? S3Bucket.Open(_direct!.Place, _direct.Endpoint, _direct.CredentialsFile, Caller.Warn, _direct.CaPem);
             return await work(bucket);
         });
 

@@ -11,8 +11,8 @@ namespace Storage.Services;
 /// <summary>
 /// A backup target as the cluster stores it, with its secrets.
 /// <code>
-/// version u8 (1), url, endpoint, region, access key, secret key, passphrase in Base64 (texts), read-only u8,
-/// count u16 and texts of the places that may use it
+/// version u8 (1 or 2), url, endpoint, region, access key, secret key, passphrase in Base64 (texts), read-only u8,
+/// count u16 and texts of the places that may use it, and in version 2 the authorities as PEM (text)
 /// </code>
 /// </summary>
 /// <param name="Name">Its name, which is the key of the stored value.</param>
@@ -36,10 +36,14 @@ internal sealed record BackupTargetRecord(
 )
 {
     private const string OnlyRestore = ":restore";
-    private const byte FormatVersion = 1;
+    private const byte FormatVersion = 2;
+    private const byte VersionWithoutAuthorities = 1;
     private const int LongestText = 1024;
     private const int LongestPassphrase = 8192;
     private const int MostPlaces = 1000;
+
+    /// <summary>The authorities that vouch for the store, as PEM; null for those of the system.</summary>
+    public string? CaPem { get; init; }
 
     /// <summary>Checks a request's fields.</summary>
     /// <exception cref="ServiceException">One is out of range.</exception>
@@ -88,7 +92,10 @@ internal sealed record BackupTargetRecord(
                     .Distinct()
                     .Order(StringComparer.Ordinal),
             ]
-        );
+        )
+        {
+            CaPem = StoreAuthorities.Check(request.CaPem, request.Endpoint),
+        };
 
         static bool IsText(string text) => text.Length is > 0 and <= LongestText && !text.Any(char.IsControl);
     }
@@ -105,7 +112,7 @@ internal sealed record BackupTargetRecord(
     public static BackupTargetRecord Decode(string name, byte[] value)
     {
         var reader = new WireReader(value);
-        reader.ReadVersion(FormatVersion, $"backup target {name}");
+        byte version = reader.ReadVersion(FormatVersion, $"backup target {name}");
         var request = new AddBackupTargetRequest
         {
             Name = name,
@@ -124,6 +131,7 @@ internal sealed record BackupTargetRecord(
                 request.Allow.Add(reader.ReadString());
             }
 
+            request.CaPem = version > VersionWithoutAuthorities ? reader.ReadString() : "";
             return From(request);
         }
         catch (Exception e) when (e is ServiceException or FormatException)
@@ -135,7 +143,7 @@ internal sealed record BackupTargetRecord(
     public byte[] Encode()
     {
         var writer = new WireWriter(256);
-        writer.WriteByte(FormatVersion);
+        writer.WriteByte(CaPem is null ? VersionWithoutAuthorities : FormatVersion);
         foreach (string text in (string[])[Url, Endpoint, Region, Keys.AccessKey, Keys.SecretKey])
         {
             writer.WriteString(text);
@@ -147,6 +155,11 @@ internal sealed record BackupTargetRecord(
         foreach (string place in Allowed)
         {
             writer.WriteString(place);
+        }
+
+        if (CaPem is not null)
+        {
+            writer.WriteString(CaPem);
         }
 
         return writer.ToArray();
@@ -196,7 +209,10 @@ internal sealed record BackupTargetRecord(
     public S3Bucket Open(RetryPolicy policy, Action<string>? notice, bool hidesStore = false)
     {
         (string bucket, string prefix) = S3Bucket.SplitPlace(Url);
-        var address = new BucketAddress(Endpoint.Length == 0 ? null : new Uri(Endpoint), bucket, Region);
+        var address = new BucketAddress(Endpoint.Length == 0 ? null : new Uri(Endpoint), bucket, Region)
+        {
+            CaPem = CaPem,
+        };
         return new S3Bucket(address, prefix, Keys, policy, notice)
         {
             Alias = hidesStore ? $"backup target {Name}" : null,

@@ -34,6 +34,7 @@ public sealed class BackupTargetService(ServiceContext context)
             );
         }
 
+        await StoreAuthorities.RequireLevelAsync(context, target.CaPem, cancellation);
         byte[] value = target.Encode();
         BackupTargetTable.Entry? before = await FindReplaceableAsync();
         await BackupFailures.OffLoopAsync(() => TryOutAsync(target, request.CreateBucket, cancellation));

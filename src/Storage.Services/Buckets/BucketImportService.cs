@@ -22,6 +22,9 @@ public sealed record ImportBucketsRequest(string Url, IReadOnlyList<string> Buck
     /// keys may not read.</summary>
     public bool AcceptUnverified { get; init; }
 
+    /// <summary>The authorities that vouch for the store, as PEM; null for those of the system.</summary>
+    public string? CaPem { get; init; }
+
     /// <summary>Is told how far the bucket of a name here is; called on any thread.</summary>
     public Action<string, ImportProgress> Progress { get; init; } = static (_, _) => { };
 
@@ -56,6 +59,8 @@ public sealed class BucketImportService
         }
 
         Uri endpoint = S3Fields.Address(request.Url);
+        request = request with { CaPem = StoreAuthorities.Check(request.CaPem, request.Url) };
+        await _s3.RequireLevelForAsync(request.CaPem, cancellation);
         string owner = await _s3.RunAsync(
             caller,
             () => _s3.FindOwnerAsync(request.User, "buckets", cancellation),

@@ -19,6 +19,10 @@ internal sealed class S3Context(ServiceContext context)
     /// <summary>See <see cref="ServiceContext.ReadHealthAsync"/>; called on the loop.</summary>
     public Task<Monitor.Status.DataHealth?> ReadHealthAsync() => context.ReadHealthAsync();
 
+    /// <summary>See <see cref="StoreAuthorities.RequireLevelAsync"/>.</summary>
+    public Task RequireLevelForAsync(string? caPem, CancellationToken cancellation) =>
+        StoreAuthorities.RequireLevelAsync(context, caPem, cancellation);
+
     public S3Options Options { get; } = new();
 
     // Two threads may each make one of these. That does no harm: they keep nothing but caches.

@@ -20,6 +20,7 @@ public sealed class S3RemoteService
     {
         await _s3.Rights.RequireOperatorAsync(caller, cancellation);
         RemoteStore wanted = Check(request);
+        await _s3.RequireLevelForAsync(wanted.CaPem, cancellation);
         return await _s3.RunAsync(
             caller,
             async () =>
@@ -102,6 +103,7 @@ public sealed class S3RemoteService
             Endpoint = S3Fields.Address(request.Url).GetLeftPart(UriPartial.Authority),
             Region = request.Region.Length > 0 ? S3Fields.Name(request.Region, "a region") : "us-east-1",
             User = request.HasUser ? S3Fields.User(request.User) : null,
+            CaPem = StoreAuthorities.Check(request.CaPem, request.Url),
             IsForFirstUser = !request.HasUser && !request.AllUsers,
             Keys = new AccessKeyPair(
                 S3Fields.Name(request.AccessKey, "an access key"),

@@ -104,6 +104,7 @@ internal sealed class StoreImport(S3Context s3, ImportBucketsRequest request, Ur
                         endpoint,
                         keys,
                         request.Region,
+                        request.CaPem,
                         text => request.Notice(Store, text),
                         cancellation
                     );
@@ -136,6 +137,7 @@ internal sealed class StoreImport(S3Context s3, ImportBucketsRequest request, Ur
             var one = new ImportRequest(endpoint, there, here, owner, pair, request.Region)
             {
                 SessionToken = keys.SessionToken,
+                CaPem = request.CaPem,
                 AcceptsUnverified = request.AcceptUnverified,
                 ListsOnly = listsOnly,
                 IsOfWholeStore = request.Buckets.Count == 0,

@@ -19,7 +19,7 @@ public sealed class UntrustedStoreTests
         };
 
         BackupException error = await Assert.ThrowsAsync<BackupException>(() => bucket.TryReadAsync("config", default));
-        Assert.Matches("certificate is not trusted.*SSL_CERT_FILE", error.Message);
+        Assert.Matches("certificate is not trusted.*--ca-file", error.Message);
         Assert.DoesNotContain(store.Address, error.Message, StringComparison.Ordinal);
     }
 }

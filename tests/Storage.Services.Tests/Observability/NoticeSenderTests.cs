@@ -169,7 +169,7 @@ public sealed class NoticeSenderTests : IDisposable
         using var server = LoopbackReceiver.Syslog();
         AuditEntry[] entries = [new() { Who = "jörg", Result = "ok" }, new() { Action = "login", Result = "refused" }];
 
-        await SyslogSender.SendAsync(new Uri($"tcp://{server.Address}"), entries, Guid.Empty, default);
+        await SyslogSender.SendAsync(new Uri($"tcp://{server.Address}"), entries, Guid.Empty, null, default);
 
         Assert.Matches(@"^<109>1 1970-01-01T00:00:00.000Z \S+ storage - audit - \{", server.Messages[0]);
         Assert.Equal("jörg", $"{JsonNode.Parse(server.Messages[0].Split(' ', 8)[7])!["who"]}");

@@ -157,7 +157,11 @@ internal static class AdminRights
             "PoolSet" => PoolRights.NeedsAdmin(map, rights, PoolSetRequest.Parser.ParseFrom(request)),
             "PoolTrashRestore" => PoolRights.NeedsAdmin(map, rights, PoolTrashRestoreRequest.Parser.ParseFrom(request)),
             "ConfigSet" => ConfigSetRequest.Parser.ParseFrom(request).Key is var key
-                && (key == TrustedProxies.Setting || key == KnownSettings.AuditSyslog.Name),
+                && (
+                    key == TrustedProxies.Setting
+                    || key == KnownSettings.AuditSyslog.Name
+                    || key == KnownSettings.AuditSyslogCaFile.Name
+                ),
             _ => false,
         };
 }

@@ -22,8 +22,7 @@ internal sealed class Exchange(HttpResponseMessage message, StallTimer stall, st
                 IsTransient = true,
             },
             HttpRequestException { InnerException: AuthenticationException cause } => new(
-                $"{store} is not trusted: {cause.Message.TrimEnd('.')}. Add its certificate authority to those that "
-                    + "the machines trust; SSL_CERT_FILE can also name it.",
+                $"{store} is not trusted: {cause.Message.TrimEnd('.')}.",
                 error
             )
             {
