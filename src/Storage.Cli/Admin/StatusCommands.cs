@@ -71,7 +71,10 @@ internal static class StatusCommands
                 }
                 catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
                 {
-                    page.WriteLine($"no answer from the monitors: {e.Status.Detail}");
+                    page.WriteLine(
+                        $"no answer from the monitors: {e.Status.Detail}"
+                            + Storage.Nodes.NodeNetwork.NameLostAddress(e, run.FoundFolder)
+                    );
                 }
             },
             cancellation

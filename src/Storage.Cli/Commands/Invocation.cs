@@ -28,6 +28,9 @@ internal sealed class Invocation(ParseResult parsed) : IDisposable
     /// <summary>The cluster, if the command has asked for it.</summary>
     public ClusterFile? UsedCluster => _cluster;
 
+    /// <summary>The folder of <see cref="Cluster"/>; null if the command has not looked for it.</summary>
+    public string? FoundFolder => _cluster?.Folder;
+
     /// <summary>The monitors' admin API. A request that would stop clients is announced before it is sent.</summary>
     public AdminClient Admin => _admin ??= Cluster.ConnectAdmin().With(new BeforeCalls(Outages.BeforeRequestAsync));
 

@@ -56,6 +56,7 @@ internal sealed class Verb : Command
                 catch (Exception e) when (Failures.Describe(e) is { } text)
                 {
                     text += Failures.NameRights(e, invocation.Session?.Principal, invocation.Session?.Inner.Map);
+                    text += Storage.Nodes.NodeNetwork.NameLostAddress(e, invocation.FoundFolder);
                     await Console.Error.WriteLineAsync($"storage: {text}").ConfigureAwait(false);
                     bool isRefused = ServiceException.CodeOf(e) == ErrorCode.NotPermitted;
                     await EndAsync(isRefused ? AuditResults.Refused : AuditResults.Failed, text);

@@ -71,9 +71,9 @@ public sealed class LeavingNodeTests : IDisposable
 
     // The addresses are only tried as this machine's own; nothing is dialled.
     [Theory]
-    [InlineData("192.0.2.77", StatusCode.DeadlineExceeded, true)]
-    [InlineData("192.0.2.77", StatusCode.Unavailable, true)]
-    [InlineData("192.0.2.77", StatusCode.NotFound, false)]
+    [InlineData("198.51.100.77", StatusCode.DeadlineExceeded, true)]
+    [InlineData("198.51.100.77", StatusCode.Unavailable, true)]
+    [InlineData("198.51.100.77", StatusCode.NotFound, false)]
     [InlineData("127.0.0.1", StatusCode.DeadlineExceeded, false)]
     public void SilenceOnANodeWithoutItsAddressNamesTheWaysOut(string address, StatusCode code, bool isNamed)
     {

@@ -165,6 +165,7 @@ class Upkeep(HostsCase):
         self.await_message(3, "began", "the second network fails at host2")
         figure("the second network is cut, longest write", self.longest_write())
         self.assertEqual({"CLUSTER_NETWORK_DOWN"}, self.codes())
+        self.refused(2, "storage node check >&2", "the second network fails at host2")
         self.on(4, "ip link set port2 master eth1")
         self.await_message(4, "ended", "the second network")
         self.await_copies_on_second_network(2)
