@@ -28,7 +28,8 @@ internal sealed class CrashVerbs(MapLeader leader, MapState state, Func<long> un
         || (
             map.Osds.FirstOrDefault(osd => osd.Id.ToString() == daemon) is { } osd
                 ? rights.RunsOsds && DaemonNames.MayRunOsd(who.Name, (ulong)osd.Id.Value)
-                : GatewayRecord.Find(map, daemon)?.Owner == who.Name
+                : GatewayRecord.Find(map, daemon)?.Owner is { } owner
+                    && (owner.Length == 0 ? rights.IsOperator : owner == who.Name)
         );
 
     private void Report(CrashReportRequest request, AdminReplyTo reply)
