@@ -1,6 +1,4 @@
 using Storage.Cluster;
-using Storage.Monitor.Admin;
-using Storage.Monitor.Core;
 using Storage.Monitor.Status;
 using Storage.Rpc.Admin;
 using Xunit;

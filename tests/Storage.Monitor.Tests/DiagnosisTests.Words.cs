@@ -116,7 +116,9 @@ public sealed partial class DiagnosisTests
         _core.Change(draft => draft.Set(draft.FindPool("cold")! with { Layout = StripeLayout.Parse("3+1") }));
         Kill(3, 7);
 
-        string advice = Assert.Single(Remedies.In(Look().Causes[0].NextStep), line => line.Contains("min_size"));
+        string advice = Assert.Single(Remedies.In(Look().Causes[0].NextStep), line =>
+            line.Contains("min_size", StringComparison.Ordinal)
+        );
 
         Assert.Equal(Refusal.None, Remedies.Run(_core, advice));
         Assert.Equal(DataState.Degraded, Look().Causes[0].Harm);
