@@ -232,6 +232,10 @@ public static class FormatLevel
     /// <summary>A whole cause of ill health may be muted; older monitors would neither obey nor end that.</summary>
     public const byte CauseMutes = NamedLosses;
 
+    /// <summary>Lasting causes are recalled, which older monitors would send as ends. Receivers may have an authority
+    /// and a least severity, which they would ignore.</summary>
+    public const byte Reminders = NamedLosses;
+
     /// <summary>Monitors tell each other and a cloned daemon whom they refuse; older daemons would hang up.</summary>
     public const byte RefusedDaemons = NamedLosses;
 

@@ -74,7 +74,9 @@ public sealed record OutsideTrust(string? Pem, string Option)
         {
             RemoteCertificateValidationCallback = (sender, shown, chain, errors) =>
             {
-                if (FindFault((sender as SslStream)?.TargetHostName, shown, chain, errors) is not { } fault)
+                // The library for mail passes the host's name in place of its stream.
+                string? host = sender as string ?? (sender as SslStream)?.TargetHostName;
+                if (FindFault(host, shown, chain, errors) is not { } fault)
                 {
                     return true;
                 }

@@ -65,6 +65,30 @@ public sealed class CallForHelpTests(ClusterFixture cluster)
     }
 
     [Fact]
+    public async Task ATestComesFromEveryMonitorAndFailsIfOneOfThemIsRefused()
+    {
+        await cluster.WholeAsync();
+        using var hook = LoopbackReceiver.Webhook();
+        hook.Judge = body => body.Contains("mon.b", StringComparison.Ordinal) ? 403 : null;
+        await RunAsync($"notify add tried --webhook http://{hook.Address}/");
+        try
+        {
+            Tool.Result test = await cluster.StorageAsync("notify", "test", "tried");
+
+            Assert.Equal(1, test.ExitCode);
+            Assert.Matches(
+                @"has taken a test from mon.a\s.*has not taken a test from mon.b: "
+                    + @"it answers 403.*\s.*has taken a test from mon.c",
+                test.Error
+            );
+        }
+        finally
+        {
+            await RunAsync("notify rm tried");
+        }
+    }
+
+    [Fact]
     public async Task EachFaceIsInTheAuditLogAndInSyslog()
     {
         await cluster.WholeAsync();

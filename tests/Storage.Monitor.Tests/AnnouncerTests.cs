@@ -141,6 +141,84 @@ public sealed class AnnouncerTests
     }
 
     [Fact]
+    public void AFailureThatStaysIsRecalledDailyAlsoByTheNextLeaderButNotWhileItIsMuted()
+    {
+        Pass(60, s_osd, Check("OSD_NEARFULL"));
+        _core.WallClockError += TimeSpan.FromHours(23);
+        Pass(60, s_osd, Check("OSD_NEARFULL"));
+        Assert.Equal(2, Told.Length);
+
+        _core.Elect();
+        _announcer = NewAnnouncer();
+        _core.WallClockError += TimeSpan.FromHours(1);
+        Pass(600, s_osd, Check("OSD_NEARFULL", isMuted: true));
+        Assert.Equal(["Reminder osd.3"], Told[2..]);
+
+        _core.WallClockError += TimeSpan.FromHours(24);
+        Pass(60, s_osd, Check("OSD_NEARFULL", isMuted: true));
+        Pass(60, Check("OSD_NEARFULL", isMuted: true));
+        Assert.Equal(["Reminder osd.3", "Reminder osd.3", "Ended osd.3"], Told[2..]);
+    }
+
+    [Fact]
+    public void RetriesUnderNewNamesMakeNoStreamOfMessages()
+    {
+        Cause one = Check("JOB_FAILED");
+        for (int retry = 0; retry < 20; retry++)
+        {
+            Pass(40, new Cause(one.Id, "", "") { Own = one.Own, Things = [$"job {retry}"] });
+        }
+
+        Assert.Equal(["Began JOB_FAILED"], Told);
+    }
+
+    [Fact]
+    public void ACheckThatComesAndGoesStaysOpenFromItsThirdTimeUntilItIsQuiet()
+    {
+        for (int retry = 0; retry < 10; retry++)
+        {
+            Pass(30, Check("JOB_FAILED"));
+            Pass(60);
+        }
+
+        Assert.Equal((5, "Began JOB_FAILED"), (Told.Length, Told[^1]));
+        Pass(900);
+        Assert.Equal((6, "Ended JOB_FAILED"), (Told.Length, Told[^1]));
+    }
+
+    [Fact]
+    public void AReceiverOfCriticalMessagesHearsWhenClientsSufferAndWhenThatIsOver()
+    {
+        Pass(60, s_osd, Check("OSD_NEARFULL"));
+        Pass(60, Down("osd.3", DataState.ReadOnly, "osd.3"));
+        Pass(60, s_osd);
+        Pass(60);
+
+        Assert.Equal(
+            [NoticeKind.Worse, NoticeKind.Better, NoticeKind.Ended],
+            new Outbox(_core.State.Records)
+                .DueFor(new Receiver { Name = "ops", OnlyCritical = true }, 0)
+                .Select(notice => notice.Kind)
+        );
+    }
+
+    [Fact]
+    public void ManyMessagesDoNotPushOutTheOneOfACauseThatLasts()
+    {
+        for (int i = 0; i < 105; i++)
+        {
+            Pass(20, Check("OSD_NEARFULL"), s_osd);
+            Pass(14, Check("OSD_NEARFULL"));
+        }
+
+        Assert.DoesNotContain("Began OSD_NEARFULL", Told);
+        Assert.Equal(
+            "OSD_NEARFULL",
+            new Outbox(_core.State.Records).DueFor(new() { Name = "ops" }, 0).First().Cause.Id
+        );
+    }
+
+    [Fact]
     public void ANewReceiverLearnsOfWhatIsStillWrongAndOfNothingEarlier()
     {
         Pass(60, s_host);

@@ -3,6 +3,7 @@ using Storage.Cli.Commands;
 using Storage.Monitor.Notifications;
 using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
+using Storage.Security;
 
 namespace Storage.Cli.Monitoring;
 
@@ -59,6 +60,16 @@ internal static class NotifyCommands
                 "MODE",
                 "For mail: starttls, implicit or none. Default: none on loopback, implicit on port 465, else starttls."
             ),
+            authority = Text(
+                "--ca-file",
+                "FILE",
+                "The server's authorities, as PEM. Default: those of each monitor's host."
+            ),
+            severity = Text(
+                "--min-severity",
+                "LEVEL",
+                "critical: send only errors and what harms clients. Default: warning."
+            ),
             label = Text("--label", "TEXT", "What messages call this cluster.");
         return new Verb(
             "add",
@@ -79,6 +90,8 @@ internal static class NotifyCommands
             tls,
             heartbeat,
             every,
+            authority,
+            severity,
             label,
             replace,
         }.Does(
@@ -94,9 +107,9 @@ internal static class NotifyCommands
                     From = run.Get(from),
                     Smtp = run.Get(smtp),
                     User = run.Get(user),
-                    Secret = run.Get(secret) is { } file
-                        ? UserText.Decode(UserText.ReadFileOrInput(file, 4096)).TrimEnd('\r', '\n')
-                        : null,
+                    Secret = run.Get(secret) is { } file ? UserText.ReadSecret(file, 4096) : null,
+                    Authority = OutsideTrust.ReadFile(run.Get(authority)),
+                    MinSeverity = run.Get(severity),
                     Tls = run.Get(tls),
                     Label = run.Get(label),
                 }.ToReceiver();
@@ -126,7 +139,7 @@ internal static class NotifyCommands
                 {
                     table.Row(
                         one.Receiver.Name,
-                        one.Receiver.Kind,
+                        one.Receiver.Kind + (one.Receiver.OnlyCritical ? ", only critical" : ""),
                         ReceiverRules.TargetOf(one.Receiver),
                         one.Waiting,
                         one.Problem.Length > 0 ? one.Problem : "-"
@@ -142,7 +155,7 @@ internal static class NotifyCommands
         Argument<string> name = Name();
         return new Verb(
             "test",
-            "Has a monitor send a test, and waits for the receiver's answer.",
+            "Has every monitor send a test. Exit code 1 unless the receiver takes them all.",
             "storage notify test ops"
         )
         {
@@ -150,10 +163,7 @@ internal static class NotifyCommands
         }.Does(
             async (run, cancellation) =>
             {
-                ChangeReply reply = await run.Admin.NotifyTestAsync(
-                    new NotifyNameRequest { Name = run.Get(name) },
-                    cancellationToken: cancellation
-                );
+                ChangeReply reply = await ReceiverTrial.RunAsync(run.Cluster, run.Admin, run.Get(name), cancellation);
                 run.Print(reply, reply.Message);
             }
         );

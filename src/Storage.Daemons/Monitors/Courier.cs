@@ -8,8 +8,8 @@ using Storage.Rpc.Admin;
 namespace Storage.Daemons.Monitors;
 
 /// <summary>Carries notices to their receivers, and the audit log to syslog, from a monitor's process. Each receiver
-/// has a task of its own, so one that hangs holds up nobody else. A message is sent until it is taken, and so may come
-/// twice if the leader dies in between.</summary>
+/// has a task of its own, so one that hangs holds up nobody else. A message is sent until it is taken
+/// (<see cref="ReceiverQueue"/>), and so may come twice if the leader dies in between.</summary>
 internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismissal dismissal)
     : ITestSender,
         IAsyncDisposable
@@ -18,7 +18,7 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
     private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_betweenRepeats = TimeSpan.FromMinutes(1);
 
-    private readonly Lazy<NoticeSender> _sender = new(() => new NoticeSender(s_patience));
+    private readonly NoticeSender _sender = new(s_patience);
     private readonly QuorumCalls _quorumCalls = new(view.Folder);
     private readonly Dictionary<string, Route> _routes = [];
 
@@ -34,6 +34,8 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
         && DateTimeOffset.UtcNow - picture.Time < TimeSpan.FromSeconds(10)
             ? picture.Status.Headline
         : null;
+
+    private (ulong Last, NoticeKind? Alarm) News => (Outbox.Last, Alarm?.Kind);
 
     private long Now => daemon.Clock.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -102,7 +104,7 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
         }
 
         return Outbox.Find(receiver) is { } found
-            ? await SendAsync(found, test, cancellation)
+            ? (await SendAsync(found, test, cancellation))?.Reason
             : "this monitor does not know it yet";
     }
 
@@ -111,14 +113,11 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
     {
         await Task.WhenAll(_routes.Values.Select(route => route.Work))
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (_sender.IsValueCreated)
-        {
-            _sender.Value.Dispose();
-        }
     }
 
-    private static async Task RunAsync(Route route, Func<Route, Task<string?>> serve, CancellationToken ending)
+    private async Task RunAsync(Route route, Func<Route, Task<string?>> serve, CancellationToken ending)
     {
+        (ulong, NoticeKind?) news = News;
         if (await serve(route) is not { } reason)
         {
             route.Problem = null;
@@ -127,7 +126,12 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
 
         int tries = (route.Problem?.Item2 ?? 0) + 1;
         route.Problem = new(reason, tries);
-        await Task.Delay(TimeSpan.FromSeconds(Math.Min(2 * tries, s_longestPause.TotalSeconds)), ending);
+
+        // A new message does not wait out the pause that an older one has earned.
+        for (int second = 0; second < Math.Min(2 * tries, s_longestPause.TotalSeconds) && News == news; second++)
+        {
+            await Task.Delay(TimeSpan.FromSeconds(1), ending);
+        }
     }
 
     // Returns why the receiver has not taken something, or null.
@@ -144,40 +148,44 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
             );
         }
 
-        if (
-            await _quorumCalls.ServeAsync(receiver.Name, Alarm, AllClear, Now, notice =>
-                SendAsync(receiver, notice, ending)
-            ) is
-            { } problem
-        )
+        string? ofAlarm = await _quorumCalls.ServeAsync(receiver.Name, Alarm, AllClear, Now, async notice =>
+            (await SendAsync(receiver, notice, ending))?.Reason
+        );
+        if (!daemon.IsLeader)
         {
-            return problem;
+            route.Queue = null;
+            return ofAlarm;
         }
 
-        route.Sent = Math.Max(route.Sent, Outbox.SentTo(receiver.Name));
-        foreach (
-            Notice notice in daemon.IsLeader ? Outbox.DueFor(receiver, route.Sent).TakeWhile(_ => daemon.IsLeader) : []
-        )
-        {
-            if (await SendAsync(receiver, notice, ending) is { } refusal)
-            {
-                return refusal;
-            }
-
-            daemon.Request(Outbox.NoteSent(receiver.Name, route.Sent = notice.Sequence));
-        }
+        ReceiverQueue queue = route.Queue ??= NewQueue(receiver.Name);
+        string? ofNotices = await queue.ServeAsync(
+            Outbox.DueFor(receiver, Math.Max(queue.Served, Outbox.SentTo(receiver.Name))),
+            async notice =>
+                daemon.IsLeader
+                    ? await SendAsync(receiver, notice, ending)
+                    : new DeliveryFailure($"mon.{daemon.Name} leads no more", Blame.Receiver)
+        );
 
         // Alertmanager forgets its alerts when it is restarted.
-        return receiver.Kind == ReceiverRules.Alertmanager
-            ? await RepeatAsync(
-                receiver,
-                route,
-                s_betweenRepeats,
-                () => Outbox.Open.Where(open => open.Sequence <= route.Sent),
-                ending
-            )
-            : null;
+        ulong sent = Math.Max(queue.Served, Outbox.SentTo(receiver.Name));
+        string? ofRepeats =
+            receiver.Kind == ReceiverRules.Alertmanager && ofNotices is null
+                ? await RepeatAsync(
+                    receiver,
+                    route,
+                    s_betweenRepeats,
+                    () => Outbox.Open.Where(open => open.Sequence <= sent && ReceiverRules.Wants(receiver, open)),
+                    ending
+                )
+                : null;
+        return ofAlarm ?? ofNotices ?? ofRepeats;
     }
+
+    private ReceiverQueue NewQueue(string receiver) =>
+        new(
+            sequence => daemon.Request(Outbox.NoteSent(receiver, sequence)),
+            (notice, reason) => daemon.Request(Outbox.NoteGivenUp(receiver, notice, reason))
+        );
 
     private async Task<string?> RepeatAsync(
         Receiver receiver,
@@ -192,20 +200,23 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
             return null;
         }
 
+        string? problem = null;
         foreach (Notice notice in notices())
         {
-            if (await SendAsync(receiver, notice, ending) is { } refusal)
+            DeliveryFailure? failure = await SendAsync(receiver, notice, ending);
+            problem ??= failure?.Reason;
+            if (failure is { Blame: not Blame.Message })
             {
-                return refusal;
+                break;
             }
         }
 
-        route.RepeatedAt = Stopwatch.GetTimestamp();
-        return null;
+        route.RepeatedAt = problem is null ? Stopwatch.GetTimestamp() : route.RepeatedAt;
+        return problem;
     }
 
-    private Task<string?> SendAsync(Receiver receiver, Notice notice, CancellationToken cancellation) =>
-        _sender.Value.TrySendAsync(receiver, new NoticeText(notice, view.Map.Fsid, receiver.Label), cancellation);
+    private Task<DeliveryFailure?> SendAsync(Receiver receiver, Notice notice, CancellationToken cancellation) =>
+        _sender.TrySendAsync(receiver, new NoticeText(notice, view.Map.Fsid, receiver.Label), cancellation);
 
     private async Task<string?> ForwardAuditAsync(Uri server, Route route, CancellationToken ending)
     {
@@ -244,9 +255,12 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
 
     private sealed class Route
     {
+        /// <summary>Null for syslog, for a heartbeat, and while this monitor does not lead.</summary>
+        public ReceiverQueue? Queue { get; set; }
+
         public Task Work { get; set; } = Task.CompletedTask;
 
-        /// <summary>How far this process has served it, which the monitors may not have stored yet.</summary>
+        /// <summary>How far this process has served syslog, which the monitors may not have stored yet.</summary>
         public ulong Sent { get; set; }
 
         public long? RepeatedAt { get; set; }

@@ -19,7 +19,7 @@ internal static class NotifyButtons
             Secrets = [("--secret", "--secret-file=FILE")],
         },
         ClusterButtons.Of("notify test", Privilege.Admin, "{name}", async (admin, run) =>
-            (await admin.NotifyTestAsync(new() { Name = run.Subject })).Message
+            (await ReceiverTrial.RunAsync(run.Cluster, admin, run.Subject, CancellationToken.None)).Message
         ),
         ClusterButtons.Of("notify rm", Privilege.Admin, "!{name}", async (admin, run) =>
         {

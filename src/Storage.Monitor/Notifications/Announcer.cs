@@ -6,8 +6,8 @@ using Storage.Rpc.Admin;
 namespace Storage.Monitor.Notifications;
 
 /// <summary>Decides, on the leader, when receivers are told of a cause: once when it has lasted a little, again if it
-/// gets worse or stops harming clients, and once when it has ended. What was told is replicated, so the next leader
-/// repeats nothing.</summary>
+/// gets worse or stops harming clients, after each day without news, and once when it has ended. What was told is
+/// replicated, so the next leader repeats nothing.</summary>
 internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis> diagnose)
 {
     private const int MostOpen = 100; // and as many more that harm clients
@@ -23,6 +23,10 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
 
     // Clients go on a little before a cause ends, and its end is news enough.
     private static readonly TimeSpan s_easing = TimeSpan.FromSeconds(40);
+
+    // Work that is retried fails under ever new names, or is well between two tries. Within this time, a check's
+    // second spread and its third beginning are taken for that.
+    private static readonly TimeSpan s_retrying = TimeSpan.FromHours(1);
 
     // A new leader misses for a while the problems that it has to poll for.
     private static readonly TimeSpan s_untilInformed = TimeSpan.FromMinutes(5);
@@ -88,7 +92,8 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
         ];
         Notice[] changed =
         [
-            .. open.Select(old => Follow(old, causes, [.. open, .. begun], health, now)).OfType<Notice>(),
+            .. open.Select(old => Follow(old, causes, [.. open, .. begun], health, now, unixMilliseconds))
+                .OfType<Notice>(),
         ];
         if (begun.Length + changed.Length > 0)
         {
@@ -164,7 +169,14 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
         };
 
     // Returns what has become of a cause that was announced; null if nothing is to be told.
-    private Notice? Follow(Notice old, HealthCause[] causes, Notice[] told, Diagnosis health, TimeSpan now)
+    private Notice? Follow(
+        Notice old,
+        HealthCause[] causes,
+        Notice[] told,
+        Diagnosis health,
+        TimeSpan now,
+        long unixMilliseconds
+    )
     {
         HealthCause was = old.Cause;
         var next = new Notice
@@ -175,7 +187,7 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
         };
         if (Array.Find(causes, cause => cause.Id == was.Id) is { } present)
         {
-            return Compare(present, was, health, now) is { } kind
+            return Compare(present, old, health, now, Age(old, unixMilliseconds)) is { } kind
                 ? new Notice(next)
                 {
                     Kind = kind,
@@ -205,7 +217,11 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
         TimeSpan blind =
             s_untilInformed + (was.Id == HealthCodes.BucketUncounted.Name ? UncountedBuckets.Patience : default);
         bool isKnown = IsOfDaemons(was) || _seen.Contains(was.Id) || now - _leadingSince >= blind;
-        if (!isKnown || now - _leadingSince < s_settling || Lasted("ended " + was.Id, now) < s_ending)
+        if (
+            !isKnown
+            || now - _leadingSince < s_settling
+            || Lasted("ended " + was.Id, now) < (ComesAndGoes(old) ? s_patience : s_ending)
+        )
         {
             return null;
         }
@@ -227,18 +243,38 @@ internal sealed class Announcer(MapLeader leader, MapState state, Func<Diagnosis
             || cause.Codes.Any(code => code == HealthCodes.OsdDown.Name || code == HealthCodes.MonDown.Name);
     }
 
+    // A clock that was ahead when a notice was made must not put off its reminder for long.
+    private static TimeSpan Age(Notice notice, long unixMilliseconds) =>
+        TimeSpan.FromMilliseconds(Math.Abs(unixMilliseconds - notice.TimeUnixMs));
+
+    private bool ComesAndGoes(Notice open) =>
+        !IsOfDaemons(open.Cause)
+        && new Outbox(state.Records).Notices.Count(notice =>
+            notice.Kind == NoticeKind.Ended
+            && notice.Cause.Id == open.Cause.Id
+            && Age(notice, open.BeganUnixMs) < s_retrying
+        ) >= 2;
+
     // PGs that a new leader has not heard of yet harm nobody, but they count as unavailable.
-    private NoticeKind? Compare(HealthCause present, HealthCause was, Diagnosis health, TimeSpan now)
+    private NoticeKind? Compare(HealthCause present, Notice old, Diagnosis health, TimeSpan now, TimeSpan age)
     {
+        HealthCause was = old.Cause;
+        bool hasSpread =
+            present.Daemons.Except(was.Daemons).Any()
+            || (
+                HasSpread(present, was)
+                && (age >= s_retrying || (old.Kind != NoticeKind.Worse && present.Things.Count > was.Things.Count))
+            );
         bool isWorse =
-            !present.Muted
-            && (HarmOf(present) > HarmOf(was) || present.Severity > was.Severity || HasSpread(present, was));
+            !present.Muted && (HarmOf(present) > HarmOf(was) || present.Severity > was.Severity || hasSpread);
         bool isBetter =
             HarmOf(was) > DataState.Healthy
             && HarmOf(present) == DataState.Healthy
             && !health.Checks.Any(check => check.Is(HealthCodes.PgAvailability));
+        bool isDue = !present.Muted && age >= TimeSpan.FromDays(1) && state.Map!.Level >= FormatLevel.Reminders;
         return isWorse && Lasted("worse " + was.Id, now) >= s_settling ? NoticeKind.Worse
             : isBetter && Lasted("better " + was.Id, now) >= s_easing ? NoticeKind.Better
+            : isDue && !isWorse && !isBetter && Lasted("due " + was.Id, now) >= s_settling ? NoticeKind.Reminder
             : null;
     }
 

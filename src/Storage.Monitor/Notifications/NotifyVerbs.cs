@@ -50,6 +50,13 @@ internal sealed class NotifyVerbs(MapLeader leader, MapState state, Func<Deliver
                             RefusalReason.NotAllowedNow,
                             "notifications need a finished upgrade; 'storage upgrade status' says what is next"
                         )
+                    : draft.Base.Level < FormatLevel.Reminders
+                    && receiver is { Authority.Length: > 0 } or { OnlyCritical: true }
+                        ? change.Refuse(
+                            RefusalReason.NotAllowedNow,
+                            "--ca-file and --min-severity need a finished upgrade; 'storage upgrade status' says what "
+                                + "is next"
+                        )
                     : receiver.Equals(old) ? Verdict.NoChange
                     : old is not null && !request.Replace
                         ? change.Refuse(

@@ -44,21 +44,18 @@ public sealed record Outbox(MonitorRecords Records)
     /// </summary>
     public ulong SentTo(string name) => NumberOf("sent/" + name);
 
-    /// <summary>What a receiver has yet to get, oldest first. Of the time before it was added, these are the causes
-    /// that have not ended.</summary>
+    /// <summary>What a receiver has yet to get, oldest first. Of the time before it was added, and before the
+    /// oldest notice that is kept, these are the causes that have not ended.</summary>
     /// <param name="receiver">The receiver.</param>
     /// <param name="sent">The last notice that it has taken.</param>
     public IEnumerable<Notice> DueFor(Receiver receiver, ulong sent)
     {
-        ulong joined = NumberOf("joined/" + receiver.Name);
+        ulong joined = Math.Max(NumberOf("joined/" + receiver.Name), Math.Max(Last, MostNotices) - MostNotices);
         return receiver.Kind == ReceiverRules.Heartbeat
             ? []
             : Open.Where(notice => notice.Sequence <= joined)
                 .Concat(Notices.Where(notice => notice.Sequence > joined))
-                .Where(notice =>
-                    notice.Sequence > sent
-                    && (notice.Kind != NoticeKind.Replaced || receiver.Kind == ReceiverRules.Alertmanager)
-                )
+                .Where(notice => notice.Sequence > sent && ReceiverRules.Wants(receiver, notice))
                 .OrderBy(notice => notice.Sequence);
     }
 
@@ -74,6 +71,21 @@ public sealed record Outbox(MonitorRecords Records)
                 }
 
                 SetNumber(draft, "sent/" + name, sequence);
+                return Verdict.Drafted;
+            }
+        );
+
+    /// <summary>The change that puts in the cluster's log that a receiver will not get a notice.</summary>
+    public static MapChange NoteGivenUp(string name, Notice notice, string reason) =>
+        new(
+            (draft, _) =>
+            {
+                draft.Log(
+                    EventLevel.Warn,
+                    draft.Author,
+                    $"receiver {name} has taken later messages, but not the one about {notice.Cause.Id}, which is "
+                        + $"given up: {reason}"
+                );
                 return Verdict.Drafted;
             }
         );
@@ -112,7 +124,7 @@ public sealed record Outbox(MonitorRecords Records)
         draft.Private.Set(KeyOf(sequence), bytes);
         draft.Private.Set(
             "open/" + notice.Cause.Id,
-            notice.Kind is NoticeKind.Began or NoticeKind.Worse or NoticeKind.Better ? bytes : null
+            notice.Kind is NoticeKind.Ended or NoticeKind.Replaced ? null : bytes
         );
         if (sequence > MostNotices)
         {

@@ -98,6 +98,11 @@ internal sealed class QuorumAlarm(
             Kind = NoticeKind.Began,
             TimeUnixMs = context.UnixMilliseconds,
             BeganUnixMs = began,
-            Cause = new HealthCause(cause) { Severity = HealthStatus.Err, SinceUnixMs = began },
+            Cause = new HealthCause(cause)
+            {
+                Severity = HealthStatus.Err,
+                Critical = true,
+                SinceUnixMs = began,
+            },
         };
 }

@@ -1,5 +1,7 @@
 using System.Net.Mail;
+using Storage.Cluster;
 using Storage.Rpc.Admin;
+using Storage.Security;
 
 namespace Storage.Monitor.Notifications;
 
@@ -47,6 +49,16 @@ public static class ReceiverRules
             ? $"{string.Join(", ", receiver.MailAddresses)} through {receiver.SmtpAddress}"
             : Redact(receiver).Url;
 
+    /// <summary>Whether a cause is an error, or harms clients.</summary>
+    public static bool IsCritical(HealthCause cause) =>
+        cause.Severity == HealthStatus.Err || DataStates.Parse(cause.Harm) >= DataState.Damaged;
+
+    /// <summary>Whether a notice is for a receiver. Who wants only what is critical also hears when that is over.
+    /// </summary>
+    public static bool Wants(Receiver receiver, Notice notice) =>
+        (notice.Kind != NoticeKind.Replaced || receiver.Kind == Alertmanager)
+        && (!receiver.OnlyCritical || IsCritical(notice.Cause) || (notice.Earlier is { } was && IsCritical(was)));
+
     /// <summary>Reads HOST:PORT; null if it is none.</summary>
     public static Uri? ParseServer(string address) =>
         Uri.TryCreate($"smtp://{address}", UriKind.Absolute, out Uri? server)
@@ -75,9 +87,30 @@ public static class ReceiverRules
                 ? $"a receiver's values are lines of at most {LongestText} characters, and its label has at most 64"
             : (receiver.Kind == Heartbeat ? receiver.EverySeconds is < 5 or > 86_400 : receiver.EverySeconds != 0)
                 ? "a heartbeat, and no other receiver, has an interval of 5 seconds to a day"
+            : receiver is { Kind: Heartbeat, OnlyCritical: true } ? "a heartbeat has no severity"
+            : receiver.Authority.Length > 0 && JudgeTrust(receiver) is { } wrong ? wrong
             : receiver.Kind == Mail ? JudgeMail(receiver)
             : receiver.Kind == Heartbeat || Forms.Contains(receiver.Kind) ? JudgeUrl(receiver)
             : $"a webhook's format is one of {string.Join(", ", Forms)}";
+    }
+
+    private static string? JudgeTrust(Receiver receiver)
+    {
+        if (receiver.Tls == "none" || receiver.Url.StartsWith("http:", StringComparison.OrdinalIgnoreCase))
+        {
+            return "--ca-file needs TLS: a URL with https://, or --tls starttls or implicit for mail";
+        }
+
+        try
+        {
+            // What stands around the certificates would be stored too.
+            _ = OutsideTrust.Check(receiver.Authority, "--ca-file");
+            return receiver.Authority.Length > 2 * OutsideTrust.LongestPem ? "--ca-file has too much text" : null;
+        }
+        catch (FormatException e)
+        {
+            return e.Message;
+        }
     }
 
     private static string? JudgeUrl(Receiver receiver) =>

@@ -33,7 +33,7 @@ public sealed record ReceiverChoices(string Name)
     /// <summary>The mail server's user.</summary>
     public string? User { get; init; }
 
-    /// <summary>That user's password, or a webhook's token.</summary>
+    /// <summary>That user's password, or a webhook's token, as a person has written or pasted it.</summary>
     public string? Secret { get; init; }
 
     /// <summary><c>starttls</c>, <c>implicit</c> or <c>none</c>.</summary>
@@ -42,8 +42,15 @@ public sealed record ReceiverChoices(string Name)
     /// <summary>What messages call the cluster.</summary>
     public string? Label { get; init; }
 
+    /// <summary>The PEM certificates that vouch for the server.</summary>
+    public string? Authority { get; init; }
+
+    /// <summary><c>warning</c> for all messages, or <c>critical</c>.</summary>
+    public string? MinSeverity { get; init; }
+
     /// <summary>Fills in what was left out. The monitors judge the result.</summary>
-    /// <exception cref="OperatorException">The choices name no way of sending, or several.</exception>
+    /// <exception cref="OperatorException">The choices name no way of sending, or several, or one makes no sense.
+    /// </exception>
     public Receiver ToReceiver()
     {
         if (new[] { Webhook is not null, Heartbeat is not null, Mail.Count > 0 }.Count(given => given) != 1)
@@ -76,11 +83,51 @@ public sealed record ReceiverChoices(string Name)
             FromAddress = From ?? "",
             SmtpAddress = Smtp ?? "",
             SmtpUser = User ?? "",
-            Secret = Secret ?? "",
+            Secret =
+                Secret is null ? ""
+                : Mail.Count > 0 ? LineOf(Secret)
+                : TokenOf(LineOf(Secret)),
+            Authority = Authority ?? "",
+            OnlyCritical = MinSeverity?.ToUpperInvariant() switch
+            {
+                null or "WARNING" => false,
+                "CRITICAL" => true,
+                _ => throw new OperatorException("--min-severity is warning or critical."),
+            },
             Tls = Tls ?? "",
             Label = Label ?? "",
         };
         return receiver.Kind == ReceiverRules.Mail ? WithMailDefaults(receiver) : receiver;
+    }
+
+    private static string LineOf(string secret) =>
+        secret.TrimStart('\uFEFF').Trim() switch
+        {
+            "" => throw new OperatorException("the secret is empty. Give the token or password, or leave it out."),
+            var text when text.Any(char.IsControl) => throw new OperatorException(
+                "the secret has several lines, or a control character. Give the token or password alone."
+            ),
+            var line => line,
+        };
+
+    // Services show a token as it is sent: behind its scheme, or as a whole header.
+    private static string TokenOf(string line)
+    {
+        const string Header = "Authorization:";
+        string value = line.StartsWith(Header, StringComparison.OrdinalIgnoreCase) ? line[Header.Length..] : line;
+        string[] words = value.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        return words[
+            (words is [var first, ..] && first.Equals("Bearer", StringComparison.OrdinalIgnoreCase) ? 1 : 0)..
+        ] switch
+        {
+            [] => throw new OperatorException("the secret has no token behind its scheme."),
+            [['"' or '\'', .., '"' or '\'']] => throw new OperatorException("the token stands in quotes; remove them."),
+            [var token] => token,
+            _ => throw new OperatorException(
+                "the token has a blank, or another scheme than Bearer. Give the token alone. A user and a password "
+                    + "belong in the URL, as in https://USER:PASSWORD@host/."
+            ),
+        };
     }
 
     private Receiver WithMailDefaults(Receiver receiver)

@@ -1,5 +1,5 @@
-using Storage.Cluster;
 using Storage.Coding;
+using Storage.Monitor.Notifications;
 using Storage.Rpc.Admin;
 
 namespace Storage.Observability;
@@ -10,6 +10,9 @@ namespace Storage.Observability;
 /// <param name="Label">What the receiver calls the cluster; empty for the beginning of its UUID.</param>
 public sealed record NoticeText(Notice Notice, Guid Cluster, string Label)
 {
+    private const int BriefCharacters = 300;
+    private const int BriefDaemons = 20;
+
     /// <summary>What messages call the cluster.</summary>
     public string ClusterName => Label.Length > 0 ? Label : $"Storage {Cluster.ToString()[..8]}";
 
@@ -66,9 +69,27 @@ public sealed record NoticeText(Notice Notice, Guid Cluster, string Label)
     private string Length =>
         Durations.Rough(TimeSpan.FromMilliseconds(Math.Max(0, Notice.TimeUnixMs - Notice.BeganUnixMs)));
 
-    /// <summary>Whether a cause is an error, or harms clients.</summary>
-    public static bool IsCritical(HealthCause cause) =>
-        cause.Severity == HealthStatus.Err || DataStates.Parse(cause.Harm) >= DataState.Damaged;
+    /// <inheritdoc cref="ReceiverRules.IsCritical"/>
+    public static bool IsCritical(HealthCause cause) => ReceiverRules.IsCritical(cause);
+
+    /// <summary>The same for a receiver that refuses long messages. The remedy stays whole, and so does the end of the
+    /// description, where a quoted error has its own. Returns an equal text if nothing is long.</summary>
+    public NoticeText InBrief()
+    {
+        var brief = new HealthCause(Notice.Cause)
+        {
+            What = Shorten(Notice.Cause.What),
+            Effect = Shorten(Notice.Cause.Effect),
+        };
+        brief.Daemons.Clear();
+        brief.Daemons.Add(Notice.Cause.Daemons.Take(BriefDaemons));
+        return this with { Notice = new Notice(Notice) { Cause = brief } };
+
+        static string Shorten(string text) =>
+            text.EnumerateRunes().ToArray() is { Length: > BriefCharacters } all
+                ? $"{string.Concat(all[..(BriefCharacters / 2)])} … {string.Concat(all[^(BriefCharacters / 2)..])}"
+                : text;
+    }
 
     private static string Checksum(string text) => $"{Crc32C.Compute(System.Text.Encoding.UTF8.GetBytes(text)):x8}";
 }

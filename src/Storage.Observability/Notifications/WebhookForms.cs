@@ -10,6 +10,9 @@ namespace Storage.Observability;
 /// <summary>Makes the HTTP request that each kind of webhook wants.</summary>
 internal static class WebhookForms
 {
+    // ntfy makes an attachment of a longer message, which no phone shows.
+    private const int LongestNtfyBytes = 4096;
+
     // Alertmanager ends an alert that is not repeated. Nobody repeats one while the quorum is lost.
     private static readonly TimeSpan s_alertLasts = TimeSpan.FromDays(7);
 
@@ -24,6 +27,7 @@ internal static class WebhookForms
                 !text.IsOver && NoticeText.IsCritical(text.Notice.Cause) ? "urgent" : "default"
             );
             request.Headers.Add("Tags", text.IsOver ? "white_check_mark" : "warning");
+            text = Encoding.UTF8.GetByteCount($"{text.Title}\n{text.Body}") > LongestNtfyBytes ? text.InBrief() : text;
             request.Content = new StringContent($"{text.Title}\n{text.Body}", Encoding.UTF8, "text/plain");
             return request;
         }
@@ -55,14 +59,16 @@ internal static class WebhookForms
         {
             request.Headers.TryAddWithoutValidation(
                 "Authorization",
-                receiver.Secret.Length > 0
-                    ? $"Bearer {receiver.Secret}"
-                    : $"Basic {Convert.ToBase64String(Encoding.UTF8.GetBytes(Uri.UnescapeDataString(url.UserInfo)))}"
+                receiver.Secret.Length > 0 ? $"Bearer {receiver.Secret}" : $"Basic {BasicLogin(url)}"
             );
         }
 
         return request;
     }
+
+    /// <summary>A URL's user and password as they are sent; empty if it has none.</summary>
+    public static string BasicLogin(Uri url) =>
+        Convert.ToBase64String(Encoding.UTF8.GetBytes(Uri.UnescapeDataString(url.UserInfo)));
 
     private static JsonObject Plain(NoticeText text)
     {

@@ -1,4 +1,8 @@
+using System.Net;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
+using Storage.Coding;
 using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 using Storage.Tests.Kit.Receivers;
@@ -134,6 +138,94 @@ public sealed class NoticeSenderTests : IDisposable
     }
 
     [Theory]
+    [InlineData("abc \r\n")]
+    [InlineData("\uFEFFBearer abc\n")]
+    [InlineData("authorization: bearer  abc")]
+    public async Task ATokenIsReadAsItIsMeant(string written)
+    {
+        await PostAsync(Hook("json") with { Secret = written });
+
+        Assert.Contains("Authorization: Bearer abc", _hook.Messages[0].Split('\n'));
+    }
+
+    [Theory]
+    [InlineData(" \n", "empty")]
+    [InlineData("Bearer\n", "no token")]
+    [InlineData("abc\ndef", "several lines")]
+    [InlineData("Basic YTpi", "another scheme")]
+    [InlineData("\"abc\"", "quotes")]
+    public void WhatIsNoTokenIsRefusedWithTheCause(string written, string cause) =>
+        Assert.Contains(
+            cause,
+            Assert.Throws<OperatorException>((Hook("json") with { Secret = written }).ToReceiver).Message,
+            StringComparison.Ordinal
+        );
+
+    [Fact]
+    public async Task ARefusalHasTheServersReasonAndNoSecretThatItRepeats()
+    {
+        (_hook.Status, _hook.Answer) = (400, "no_text\r\nin /T0/hush-hush with tk_1");
+
+        Assert.Equal(
+            "it answers 400 BadRequest: no_text in (hidden) with (hidden)",
+            await SendAsync(
+                Hook("json") with
+                {
+                    Webhook = $"http://{_hook.Address}/T0/hush-hush",
+                    Secret = "tk_1",
+                },
+                s_began
+            )
+        );
+    }
+
+    [Theory]
+    [InlineData("json")]
+    [InlineData("slack")]
+    [InlineData("teams")]
+    [InlineData("ntfy")]
+    [InlineData("alertmanager")]
+    public async Task AMessageThatIsTooLongArrivesInBriefWithItsRemedy(string format)
+    {
+        var notice = new Notice(s_began);
+        notice.Cause.What = $"jobs have failed ({new string('x', 9000)}; name its authority)";
+        _hook.Judge = body => body.Length > 4096 ? 413 : null;
+
+        Assert.Null(await SendAsync(Hook(format), notice));
+
+        Assert.Matches("(?s)jobs have failed .*name its authority.*check its power", Assert.Single(_hook.Messages));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task APrivateAuthorityCountsOnlyIfItIsGivenAndOnlyForItsNames(bool isMail)
+    {
+        using X509Certificate2 own = SelfSigned("127.0.0.1"),
+            other = SelfSigned("192.0.2.1");
+        using LoopbackReceiver server = isMail ? LoopbackReceiver.Mail() : LoopbackReceiver.Webhook();
+        ReceiverChoices choices = isMail
+            ? new("ops")
+            {
+                Mail = ["ann@ops.test"],
+                Smtp = server.Address,
+                Tls = "implicit",
+            }
+            : new("ops") { Webhook = $"https://{server.Address}/" };
+        ReceiverChoices trusting = choices with { Authority = other.ExportCertificatePem() };
+
+        server.Certificate = other;
+        Assert.EndsWith("192.0.2.1, not for 127.0.0.1", await SendAsync(trusting, s_began), StringComparison.Ordinal);
+        server.Certificate = own;
+        Assert.Matches("unknown authority .*--ca-file", await SendAsync(choices, s_began));
+        Assert.NotNull(await SendAsync(trusting, s_began));
+        Assert.Empty(server.Messages);
+
+        Assert.Null(await SendAsync(choices with { Authority = own.ExportCertificatePem() }, s_began));
+        Assert.Single(server.Messages);
+    }
+
+    [Theory]
     [InlineData(302)]
     [InlineData(404)]
     public async Task ARedirectIsARefusalLikeAnyOther(int status)
@@ -149,18 +241,18 @@ public sealed class NoticeSenderTests : IDisposable
     public async Task AReceiverThatHangsIsGivenUp(bool isMail)
     {
         using var server = LoopbackReceiver.Hanging();
-        using var hasty = new NoticeSender(TimeSpan.FromSeconds(0.2));
+        var hasty = new NoticeSender(TimeSpan.FromSeconds(0.2));
         ReceiverChoices choices = isMail
             ? new("ops") { Mail = ["ann@ops.test"], Smtp = server.Address }
             : new("ops") { Webhook = $"http://{server.Address}/" };
 
-        string? problem = await hasty.TrySendAsync(
+        DeliveryFailure? problem = await hasty.TrySendAsync(
             choices.ToReceiver(),
             new NoticeText(s_began, Guid.Empty, ""),
             default
         );
 
-        Assert.StartsWith("no answer within", problem, StringComparison.Ordinal);
+        Assert.StartsWith("no answer within", problem?.Reason, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -176,16 +268,24 @@ public sealed class NoticeSenderTests : IDisposable
         Assert.StartsWith("<108>1 ", server.Messages[1], StringComparison.Ordinal);
     }
 
-    public void Dispose()
+    public void Dispose() => _hook.Dispose();
+
+    private static X509Certificate2 SelfSigned(string address)
     {
-        _sender.Dispose();
-        _hook.Dispose();
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        var request = new CertificateRequest("CN=private", key, HashAlgorithmName.SHA256);
+        var names = new SubjectAlternativeNameBuilder();
+        names.AddIpAddress(IPAddress.Parse(address));
+        request.CertificateExtensions.Add(names.Build());
+        return request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
     }
 
     private ReceiverChoices Hook(string format) => new("ops") { Webhook = $"http://{_hook.Address}", Format = format };
 
-    private Task<string?> SendAsync(ReceiverChoices choices, Notice notice) =>
-        _sender.TrySendAsync(choices.ToReceiver(), new NoticeText(notice, Guid.Empty, "Berlin"), default);
+    private async Task<string?> SendAsync(ReceiverChoices choices, Notice notice) =>
+        (
+            await _sender.TrySendAsync(choices.ToReceiver(), new NoticeText(notice, Guid.Empty, "Berlin"), default)
+        )?.Reason;
 
     private async Task<JsonNode> PostAsync(ReceiverChoices choices, Notice? notice = null)
     {

@@ -1,7 +1,9 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Cryptography.X509Certificates;
 using System.Text;
 
 namespace Storage.Tests.Kit.Receivers;
@@ -28,6 +30,15 @@ public sealed class LoopbackReceiver : IDisposable
 
     /// <summary>What a webhook answers.</summary>
     public int Status { get; set; } = 200;
+
+    /// <summary>The body of a webhook's answer, in ASCII.</summary>
+    public string Answer { get; set; } = "";
+
+    /// <summary>Gives the status for a request's body; null where <see cref="Status"/> counts.</summary>
+    public Func<string, int?> Judge { get; set; } = _ => null;
+
+    /// <summary>If it is set, connections begin with TLS.</summary>
+    public X509Certificate2? Certificate { get; set; }
 
     public static LoopbackReceiver Webhook() => new(ServeHttpAsync);
 
@@ -57,13 +68,15 @@ public sealed class LoopbackReceiver : IDisposable
 
         string length = head.Find(line => line.StartsWith("Content-Length: ", StringComparison.Ordinal))?[16..] ?? "0";
         string body = await ReadAsync(reader, length);
-        int status = self.Status;
-        if (status == 200)
+        int status = self.Judge(body) ?? self.Status;
+        if (status == 200 && head.Count > 0)
         {
             self._messages.Enqueue($"{string.Join('\n', head)}\n\n{body}");
         }
 
-        await writer.WriteAsync($"HTTP/1.1 {status} X\r\nLocation: /elsewhere\r\nContent-Length: 0\r\n\r\n");
+        await writer.WriteAsync(
+            $"HTTP/1.1 {status} X\r\nLocation: /elsewhere\r\nContent-Length: {self.Answer.Length}\r\n\r\n{self.Answer}"
+        );
     }
 
     private static async Task ServeSmtpAsync(LoopbackReceiver self, StreamReader reader, StreamWriter writer)
@@ -129,8 +142,14 @@ public sealed class LoopbackReceiver : IDisposable
 
         async Task ServeAsync(TcpClient client)
         {
-            using var reader = new StreamReader(client.GetStream(), Encoding.Latin1, false);
-            await using var writer = new StreamWriter(client.GetStream(), Encoding.Latin1) { AutoFlush = true };
+            await using Stream stream = Certificate is null ? client.GetStream() : new SslStream(client.GetStream());
+            if (stream is SslStream secure)
+            {
+                await secure.AuthenticateAsServerAsync(Certificate!);
+            }
+
+            using var reader = new StreamReader(stream, Encoding.Latin1, false);
+            await using var writer = new StreamWriter(stream, Encoding.Latin1) { AutoFlush = true };
             await serve(this, reader, writer);
         }
     }

@@ -77,7 +77,7 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
             is { } problem
             ? throw new RefusedException(
                 RefusalReason.NotAllowedNow,
-                $"mon.{daemon.Name} cannot reach the receiver {receiver}: {problem}"
+                $"the receiver {receiver} has not taken a test from mon.{daemon.Name}: {problem}"
             )
             : new ChangeReply
             {
