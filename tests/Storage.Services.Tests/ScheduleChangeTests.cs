@@ -1,4 +1,6 @@
+using Storage.Cluster;
 using Storage.Contracts;
+using Storage.Tests.Kit.Block;
 using Xunit;
 using static Storage.Services.Tests.TenantCallers;
 
@@ -9,7 +11,7 @@ public sealed class ScheduleChangeTests
 {
     private const string Often = "pool/often";
 
-    private readonly JobWorld _world = new();
+    private JobWorld _world = new();
 
     private ScheduleService Schedules => _world.Observer.Schedules;
 
@@ -105,6 +107,56 @@ public sealed class ScheduleChangeTests
             Assert.Equal(("active", 0), (resumed.State, resumed.MissedRuns));
             Assert.Empty(await _world.Observer.Protection.SurveyAsync(default));
         });
+
+    [Fact]
+    public void CreatingAPausedScheduleAgainResumesItOnlyWithReplace() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync(3600);
+            await UpdateAsync(new() { Paused = true });
+            var same = new CreateScheduleRequest
+            {
+                Schedule = "often",
+                Volume = "pool/disk",
+                EverySeconds = 3600,
+                Keep = new() { Last = 2 },
+            };
+            Assert.Equal("paused", (await Schedules.CreateAsync(same, Caller.Self, default)).State);
+            Assert.Equal(
+                "active",
+                (await Schedules.CreateAsync(new(same) { Replace = true }, Caller.Self, default)).State
+            );
+        });
+
+    [Fact]
+    public void PausingWithdrawsARunThatHasNotBegun() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync(3600);
+            string regular = (await UpdateAsync(new() { Cron = "0 3 1 7 *", Paused = true })).NextRun;
+            await Schedules.RunAsync(new() { Schedule = Often }, Caller.Self, default);
+            Assert.Equal(regular, (await UpdateAsync(new() { Paused = true })).NextRun);
+            await using var gateway = _world.Start();
+            await _world.PauseAsync(TimeSpan.FromSeconds(3));
+            Assert.Empty(await _world.Volumes.SnapshotsAsync("disk"));
+        });
+
+    [Fact]
+    public void DuringAnUpgradeAScheduleIsEditedButNeitherPausedNorRun()
+    {
+        _world = new JobWorld(new VolumeWorld(FormatLevel.PausedSchedules - 1));
+        _world.Run(async () =>
+        {
+            await CreateAsync(3600);
+            Schedule edited = await UpdateAsync(new() { KeepLast = 5 });
+            Assert.Contains(
+                "upgrade finish",
+                await FailsAsync(ErrorCode.Refused, UpdateAsync(new() { Paused = true }))
+            );
+            await FailsAsync(ErrorCode.Refused, Schedules.RunAsync(new() { Schedule = Often }, Caller.Self, default));
+            Assert.Equal((edited, 5), (await GetAsync(), edited.Keep.Last));
+        });
+    }
 
     [Fact]
     public void APausedScheduleStillEndsWithItsVolume() =>

@@ -90,25 +90,24 @@ internal static class ScheduleEdits
         }
     }
 
-    /// <summary>Pauses or resumes. The due times go on either way, so the next regular one follows a pause.</summary>
+    /// <summary>Pauses or resumes. The due times go on either way, so the next regular one follows a pause. Pausing
+    /// also withdraws a run that was asked for, unless its job has begun.</summary>
     public static void SetPaused(ScheduleRecord record, bool isPaused, long now)
     {
         if (!isPaused)
         {
             record.Schedule.ClearPausedSince();
+            return;
         }
-        else if (!record.Schedule.HasPausedSince)
-        {
-            record.Schedule.PausedSince = Times.Text(now);
-            if (record.RegularDue != 0 && record.Job.Length == 0)
-            {
-                long regular = record.RegularDue;
-                record.RegularDue = 0;
-                ScheduleTiming.Plan(record, now, regular);
-            }
 
-            ForgetTries(record);
+        record.Schedule.PausedSince = record.Schedule.HasPausedSince ? record.Schedule.PausedSince : Times.Text(now);
+        if (record.RegularDue != 0 && record.Job.Length == 0)
+        {
+            ScheduleTiming.Plan(record, now, record.RegularDue);
+            record.RegularDue = 0;
         }
+
+        ForgetTries(record);
     }
 
     /// <summary>Makes a run due. One that fails is tried again at once.</summary>

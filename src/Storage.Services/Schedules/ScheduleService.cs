@@ -280,6 +280,7 @@ public sealed class ScheduleService(ClusterServices services)
         history.ClearCron();
         history.ClearTimeZone();
         history.ClearError();
+        history.ClearPausedSince();
         (history.Keep, history.Submitter, history.Freeze, history.RequireFreeze) = (null, "", false, false);
         if (!next.Schedule.Freeze)
         {
