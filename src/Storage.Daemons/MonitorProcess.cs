@@ -231,7 +231,7 @@ public sealed class MonitorProcess(
         _mirrors = new MirrorService(view, daemon);
         _mirrors.Start();
         var metrics = new MonitorMetrics(view, daemon, thread, _mirrors);
-        var pages = new Lazy<RequestDelegate>(() => dashboard(view));
+        RequestDelegate pages = dashboard(view); // at once, since it records graphs before anybody looks
         _web = new DaemonWeb(context, () => daemon.Map)
         {
             Metrics = metrics.WriteAsync,
@@ -244,7 +244,7 @@ public sealed class MonitorProcess(
             Rest = call =>
                 call.Request.Path == "/metrics/targets" ? metrics.ListTargetsAsync(call)
                 : call.Request.Path.StartsWithSegments(PeerLink.Route) ? _mirrors.ServeAsync(call)
-                : pages.Value(call),
+                : pages(call),
         }.Start();
     }
 }

@@ -21,7 +21,8 @@ public sealed class DashboardSite
     private static readonly Dictionary<string, Type> s_pages = new()
     {
         ["/"] = typeof(Overview),
-        ["/machines"] = typeof(Machines),
+        ["/nodes"] = typeof(Machines),
+        ["/machines"] = typeof(Machines), // its address in release 1.5
         ["/node"] = typeof(NodePage),
         ["/osds"] = typeof(OsdList),
         ["/osd"] = typeof(OsdPage),
@@ -37,6 +38,7 @@ public sealed class DashboardSite
         ["/target"] = typeof(TargetPage),
         ["/protection"] = typeof(ProtectionList),
         ["/schedules"] = typeof(ScheduleList),
+        ["/schedule"] = typeof(SchedulePage),
         ["/lost"] = typeof(LossPage),
         ["/backups"] = typeof(BackupList),
         ["/mirrors"] = typeof(MirrorList),
@@ -63,7 +65,7 @@ public sealed class DashboardSite
     private readonly ClusterReadings _readings;
     private readonly TenantSite _tenants;
 
-    /// <summary>Makes the dashboard of a monitor.</summary>
+    /// <summary>Makes the dashboard of a monitor, which from now on records the loads of volumes.</summary>
     /// <param name="view">The monitor.</param>
     /// <param name="describe">What a command's help says that it does.</param>
     public DashboardSite(ClusterObserver view, Func<string[], string> describe)
@@ -73,6 +75,7 @@ public sealed class DashboardSite
         _loginRequests = new LoginRequests(view, _logins, TimeProvider.System);
         _runner = new ChangeRunner(view);
         _readings = new ClusterReadings(view);
+        _readings.StartRecording();
         _tenants = new TenantSite(view, _runner);
     }
 
@@ -138,7 +141,7 @@ public sealed class DashboardSite
             OperationCanceledException
             or RpcException { StatusCode: StatusCode.Unavailable } when !visit.View.HasLeader => (
                 503,
-                "This needs a quorum of the monitors. Overview, Alerts, Machines, OSDs and Pools show the last known "
+                "This needs a quorum of the monitors. Overview, Alerts, Nodes, OSDs and Pools show the last known "
                     + "state."
             ),
             OperationCanceledException => (
@@ -161,6 +164,19 @@ public sealed class DashboardSite
         await using Stream asset = typeof(DashboardSite).Assembly.GetManifestResourceStream(call.Request.Path)!;
         call.Response.ContentType = type;
         await asset.CopyToAsync(call.Response.Body);
+    }
+
+    private static Task SendManualAsync(Visit visit, string path)
+    {
+        if (Manual.Installed.FindPicture(path) is not { } picture)
+        {
+            return RenderAsync(visit, typeof(ManualPage));
+        }
+
+        // A drawing has its own style sheet, and may run nothing.
+        visit.Call.Response.Headers.ContentSecurityPolicy = "default-src 'none'; style-src 'unsafe-inline'; sandbox";
+        visit.Call.Response.ContentType = picture.Type;
+        return visit.Call.Response.SendFileAsync(picture.File);
     }
 
     private static string BackOf(IFormCollection form) =>
@@ -201,6 +217,11 @@ public sealed class DashboardSite
                 request is ("GET", "/") ? 200 : 401
             ),
             (_, { } path) when TenantSite.Serves(path) => _tenants.ServeAsync(visit),
+            ("GET", "/manual" or "/manual/") => RedirectAsync(visit, Manual.Home),
+            ("GET", { } path) when path.StartsWith(Manual.Route, StringComparison.Ordinal) => SendManualAsync(
+                visit,
+                path
+            ),
             ("GET", "/") when visit.User is not { SeesCluster: true } => RedirectAsync(visit, "/my"),
             _ when visit.User is not { SeesCluster: true } => throw new UnauthorizedAccessException(
                 "this needs the role viewer. Your own pages are at /my."

@@ -48,4 +48,38 @@ internal static class ListPage
             IsCut: part.Next.Length > 0
         );
     }
+
+    /// <summary>Reads a part of a list that goes through several pools, in the order of their names. They are asked at
+    /// once, so that one which does not answer takes no time from the others.</summary>
+    /// <param name="pools">The pools.</param>
+    /// <param name="token">Empty, or <see cref="ListPage{T}.Next"/> of the part before.</param>
+    /// <param name="size">The part ends with the pool that brings it to so many rows.</param>
+    /// <param name="read">Reads a part of one pool, given the pool, its own token and the size.</param>
+    public static async Task<ListPage<T>> ReadPoolsAsync<T>(
+        IEnumerable<string> pools,
+        string token,
+        int size,
+        Func<string, string, int, Task<ListPage<T>>> read
+    )
+    {
+        (string first, string inner) = token.Split('/', 2) is [var pool, var rest] ? (pool, rest) : ("", "");
+        string[] left = [.. pools.Where(one => string.CompareOrdinal(one, first) >= 0).Order(StringComparer.Ordinal)];
+        ListPage<T>[] parts = await Task.WhenAll(left.Select(one => read(one, one == first ? inner : "", size)));
+        List<T> rows = [];
+        foreach ((string name, ListPage<T> part) in left.Zip(parts))
+        {
+            if (rows.Count >= size && part.Rows.Count > 0)
+            {
+                return new(rows, $"{name}/");
+            }
+
+            rows.AddRange(part.Rows);
+            if (part.Next.Length > 0)
+            {
+                return new(rows, $"{name}/{part.Next}");
+            }
+        }
+
+        return new(rows);
+    }
 }

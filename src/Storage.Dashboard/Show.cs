@@ -11,19 +11,13 @@ internal static class Show
     public static string Link(string path, params (string Name, object Value)[] query) =>
         path + QueryString.Create(query.Select(pair => KeyValuePair.Create(pair.Name, pair.Value.ToString())));
 
-    public static string Time(long unixMilliseconds) =>
-        $"{DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds):yyyy-MM-dd HH:mm:ss} UTC";
-
-    public static string Time(DateTimeOffset time) => Time(time.ToUnixTimeMilliseconds());
-
-    /// <summary>Rewrites a time that a service has given, such as <c>2026-01-31T23:59:00.123Z</c>.</summary>
-    public static string Time(string text) =>
-        DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, out DateTimeOffset time) ? Time(time) : text;
+    /// <summary>Reads a time that a service has given, such as <c>2026-01-31T23:59:00.123Z</c>; null if it is none.
+    /// </summary>
+    public static DateTimeOffset? MomentOf(string text) =>
+        DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, out DateTimeOffset time) ? time : null;
 
     /// <summary>Whether a time that a service has given has passed by more than a minute.</summary>
-    public static bool IsOverdue(string text) =>
-        DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, out DateTimeOffset time)
-        && time.AddMinutes(1) < DateTimeOffset.UtcNow;
+    public static bool IsOverdue(string text) => MomentOf(text)?.AddMinutes(1) < DateTimeOffset.UtcNow;
 
     /// <summary>Bytes, or a dash if they are not known.</summary>
     public static string Size(long? bytes) => bytes is { } known ? Amount.Bytes(known) : "–";
@@ -91,6 +85,15 @@ internal static class Show
             _ when osd.Disks.Any(disk => disk.State == "failing") => ("warn", "disk failing"),
             { Database: { State: not "ok" } database } => ("warn", $"database {database.State}"),
             _ => (osd.In ? "good" : "warn", StateOf(osd)),
+        };
+
+    /// <summary>Sorts the worst colour first.</summary>
+    public static int RankOf(string tone) =>
+        tone switch
+        {
+            "bad" => 0,
+            "warn" => 1,
+            _ => 2,
         };
 
     /// <summary>A class of the style sheet.</summary>

@@ -24,6 +24,18 @@ public abstract class VisitPart : ComponentBase
         await base.SetParametersAsync(ParameterView.Empty);
     }
 
+    /// <summary>A time as the viewer's clock shows it.</summary>
+    internal string Time(DateTimeOffset time) => Visit.Clock.Text(time);
+
+    /// <summary>The same of milliseconds since 1970.</summary>
+    internal string Time(long unixMilliseconds) => Time(DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds));
+
+    /// <summary>The same of a time that a service has given. Any other text stays as it is.</summary>
+    internal string Time(string text) => Show.MomentOf(text) is { } time ? Time(time) : text;
+
+    /// <summary>A sentence of the cluster, with its times as the viewer's clock shows them.</summary>
+    internal string Local(string sentence) => Visit.Clock.Rewrite(sentence, DateTimeOffset.UtcNow);
+
     /// <summary>Fetches what the part shows, after its parameters are set and before it is rendered.</summary>
     protected virtual Task LoadAsync() => Task.CompletedTask;
 }

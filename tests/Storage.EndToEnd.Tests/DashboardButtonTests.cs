@@ -104,6 +104,12 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         await PressAsync("volume qos&volume=lever&iops=none&bandwidth=none", "Done", "no limits");
         await PressAsync("schedule create&name=levers&volume=lever&every=0 2 1 1 *&last=3", "Done", "next snapshot");
         await SeeAsync("/schedules", "Remove levers");
+        await PressAsync("schedule pause&schedule=levers", "Done", "until you resume it");
+        await PressAsync("schedule set&schedule=levers&every=6h&at=02:30&daily=4", "Done", "keeps 3 last, 4 daily");
+        await PressAsync("schedule run&schedule=levers", "Done", "is due now");
+        await SeeAsync("/volume?name=lever", "levers-2");
+        await PressAsync("schedule resume&schedule=levers", "Done", "takes its next snapshot");
+        await SeeAsync("/schedule?name=levers", ":30:00 UTC");
         await PressAsync("schedule rm&schedule=levers", "Done", "removed");
         Assert.Contains("lever", (await PostAsync("/change", "verb=pool rm&pool=volumes")).Item2);
         await PressAsync("volume rm&volume=lever", "Done", "removed");
@@ -168,6 +174,10 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         Assert.Contains("storage pool rm volumes", page);
         (await cluster.StorageAsync("pool", "get", "volumes")).Expect();
 
+        Assert.Matches(
+            "(?s)storage node maintenance enter.*Clients would have to wait.*This is a forecast.*Do it",
+            (await PostAsync("/change", "verb=node maintenance enter&host=localhost")).Item2
+        );
         Assert.Contains("formaction=\"/rehearse\"", await _browser.GetStringAsync("/osds"));
         Assert.Contains("Data would be lost.", await _browser.GetStringAsync("/rehearse?change=lose osd 0 1 2"));
         Assert.DoesNotContain("<i>", await _browser.GetStringAsync("/rehearse?change=lose host <i>"));

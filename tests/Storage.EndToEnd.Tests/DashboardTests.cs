@@ -23,7 +23,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/osd?id=1", "down, in"),
         ("/pgs", "undersized"),
         ("/pools", "degraded"),
-        ("/pool?name=volumes", "Heat"),
+        ("/pool?name=volumes", "demo"),
         ("/pg?id=1.0", "osd.1, for a copy"),
         ("/volumes", "demo"),
         ("/volume?name=demo", "reconnect-delay"),
@@ -46,6 +46,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/audit", "daemon kill osd.1"),
         ("/notifications", "Nobody is told"),
         ("/faults", "stopped"),
+        ("/manual/operate/dashboard.md", "Every monitor serves it"),
     ];
 
     [FactWith("chromium")]
@@ -92,8 +93,15 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
                 "1"
             )
         ).Expect();
+        await browser.FollowAsync("Protection");
         await browser.FollowAsync("Schedules");
         await browser.SeeAsync("a snapshot of tour2");
+        await ExpectAccessibleAsync(browser.Page);
+        await browser.PressAsync("Pause daily", "until you resume it");
+        await browser.FollowAsync("Edit daily");
+        await browser.PressAsync("Save", "stays paused, and keeps 1 last, 6 monthly", ("Keep monthly", "6"));
+        await browser.PressAsync("Run now daily", "a snapshot is due now");
+        await browser.PressAsync("Resume daily", "takes its next snapshot");
         await ExpectAccessibleAsync(browser.Page);
         (await cluster.StorageAsync("schedule", "rm", "daily")).Expect();
         (await cluster.StorageAsync("volume", "meta", "set", "tour", "csi.claim", "a" + Markup)).Expect();
@@ -127,7 +135,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         await browser.PressAsync("Mark out", "Are you sure?");
         string refusal = (await cluster.StorageAsync("osd", "out", "osd.2", "--json")).Expect(1).Error.Trim();
         await browser.PressAsync("Do it", refusal);
-        await browser.FollowAsync("Log");
+        await browser.FollowAsync("Logs");
         await browser.SeeAsync("user.admin in the dashboard: uploads s3://tour/" + Markup);
         Assert.Equal(0, await browser.Page.Locator("main img").CountAsync());
     }
@@ -147,6 +155,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
             Assert.Equal((path, 200), (path, (await tabs[^1].GotoAsync(path))!.Status));
         }
 
+        await browser.FollowAsync("Nodes");
         await browser.FollowAsync("Faults");
         await browser.PressAsync("Kill osd.1", "SIGKILL");
         await browser.PressAsync("Do it", "Done");
@@ -155,6 +164,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
             await Browser.SeeAsync(tab, shows);
             Assert.Equal((path, 360), (path, await tab.EvaluateAsync<int>("document.documentElement.scrollWidth")));
             await ExpectAccessibleAsync(tab);
+            await ExpectOneFieldInALineAsync(tab);
             await tab.CloseAsync();
         }
 
@@ -281,6 +291,27 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
             (await page.RunAxe()).Violations is var found && found.Length == 0,
             $"{page.Url}: {string.Join("; ", found.Select(one => $"{one.Help}: {one.Nodes[0].Html}"))}"
         );
+
+    // Searches and the forms in a list's rows are one line by design.
+    private static async Task ExpectOneFieldInALineAsync(IPage page)
+    {
+        await page.SetViewportSizeAsync(1600, 900);
+        string[] wrong = await page.EvaluateAsync<string[]>(
+            """
+            () => {
+              document.querySelectorAll("details").forEach((box) => (box.open = true));
+              const fields = [...document.querySelectorAll(".demand :is(input:not([type=hidden]), select, textarea)")];
+              const below = (one, above) => one.getBoundingClientRect().top >= above.getBoundingClientRect().bottom;
+              return fields
+                .filter((one, i) => one.labels.length !== 1
+                  || !document.getElementById(one.getAttribute("aria-describedby"))?.textContent
+                  || (one.form === fields[i - 1]?.form && !below(one, fields[i - 1])))
+                .map((one) => `${location.pathname}: ${one.name}`);
+            }
+            """
+        );
+        Assert.Empty(wrong);
+    }
 
     private async Task<Browser> OpenAsync()
     {

@@ -84,6 +84,7 @@ public sealed class ProviderLoginTests(ClusterFixture cluster)
             await browser.FollowAsync("Volumes");
             await browser.PressAsync("Create", "Done: storage volume create", ("Name", "annas-disk"));
             await RunAsync("volume rm annas-disk --now");
+            await browser.FollowAsync("Settings");
             await browser.FollowAsync("Users and rights");
             await browser.SeeAsync("user.anna@corp");
             await browser.SeeAsync(Slapd.Ops);

@@ -1,9 +1,13 @@
-// Keeps a page live, remembers the theme, ticks all rows, fills in a refused form again, and uploads files. All else
-// works without a script.
+// Keeps a page live, remembers the theme, tells the time zone, ticks all rows, fills in a refused form again, and
+// uploads files. All else works without a script.
 "use strict";
 
 const root = document.documentElement;
 root.dataset.theme = localStorage.theme ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light");
+
+// The monitor writes all times in this zone.
+const zone = `${Intl.DateTimeFormat().resolvedOptions().timeZone}|${-new Date().getTimezoneOffset()}`;
+document.cookie = `storage-zone=${encodeURIComponent(zone)}; path=/; max-age=31536000; samesite=lax`;
 
 // A form that is about something else now is replaced, so that what was typed into it cannot hit the wrong thing.
 const subject = (node) =>

@@ -59,6 +59,10 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
     public static bool CanBeRehearsed(string verb) =>
         verb is "osd out" or "osd in" or "pool set redundancy" or "pool tier add" or "pool tier drain" or "pool rm";
 
+    /// <summary>Whether the question before a button's change comes with a rehearsal.</summary>
+    public static bool HasForecast(string verb) =>
+        CanBeRehearsed(verb) || verb is "node maintenance enter" or "node rm";
+
     /// <summary>Whether a button is one that the user has to confirm.</summary>
     public static bool IsDangerous(string verb) => s_all.GetValueOrDefault(verb)?.Pattern.StartsWith('!') == true;
 

@@ -79,6 +79,17 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     /// <summary>Its arguments as they would be typed, without secrets.</summary>
     public IEnumerable<string> ShownArguments => Arguments.Select(Show).Where(word => word.Length > 0);
 
+    /// <summary>What <c>storage rehearse</c> would be given to forecast it.</summary>
+    public string RehearsalWords =>
+        Verb switch
+        {
+            ["node", "maintenance", "enter"] => $"stop host {Values[0]}",
+            ["node", "rm"] => $"drain host {Values[0]}",
+            _ => string.Join(' ', [.. Verb, .. Values])
+                + (FindOption("failure-domain") is { } domain ? $" --failure-domain={domain}" : "")
+                + (Has("now") ? " --now" : ""),
+        };
+
     /// <summary>As it would be typed, with a line for each step.</summary>
     public override string ToString() =>
         Several is null
@@ -136,7 +147,8 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
 
         // {%name} comes percent-encoded and is taken as it is: browsers change line ends in fields.
         // {+name} names a volume in the pool and namespace of the form's snapshot, backup, volume or place, unless it
-        // has a pool of its own. {#name} is a document, and {=name} keeps its spaces.
+        // has a pool of its own. {#name} is a document, {=name} keeps its spaces, and {name|word} is that word if
+        // the field is empty.
         string ValueOf(Match field)
         {
             string name = field.Groups["name"].Value;
@@ -146,7 +158,7 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
                 "%" => Uri.UnescapeDataString(text),
                 "=" => text,
                 "+" => Beside($"{form["snapshot"]}{form["backup"]}{form["volume"]}{form["place"]}".Trim(), text.Trim()),
-                _ => text.Trim(),
+                _ => text.Trim() is { Length: > 0 } typed ? typed : field.Groups["otherwise"].Value,
             };
             int longest = field.Groups["kind"].Value == "#" ? LongestDocument : LongestValue;
             return value.Length > 0 && value.Length <= longest && !value.Contains('\0')
@@ -158,6 +170,6 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     private static string Beside(string other, string name) =>
         name.Length == 0 || name.Contains('/') ? name : other[..(other.LastIndexOf('/') + 1)] + name;
 
-    [GeneratedRegex(@"\{(?<several>\*)?(?<kind>[%+#=]?)(?<name>\w+)\}")]
+    [GeneratedRegex(@"\{(?<several>\*)?(?<kind>[%+#=]?)(?<name>\w+)(\|(?<otherwise>\w+))?\}")]
     private static partial Regex Field();
 }

@@ -41,9 +41,10 @@ internal static class ClusterButtons
         ),
         Of("pg deep-scrub", Privilege.Cluster, "{pg}", (admin, run) => ScrubAsync(admin, run, ScrubKind.Deep)),
         Of("pg repair", Privilege.Cluster, "!{pg}", (admin, run) => ScrubAsync(admin, run, ScrubKind.Repair)),
-        Of("health mute", Privilege.Cluster, "{code} --for={time}", MuteAsync),
-        Of("health unmute", Privilege.Cluster, "{code}", async (admin, run) =>
-            ChangeText.Of(await admin.HealthUnmuteAsync(new() { Code = run.Subject }), $"{run.Subject} unmuted")
+        Of("health mute", Privilege.Cluster, "{*code} --for={time} --cause?", MuteAsync),
+        Of("health unmute", Privilege.Cluster, "{*code}", UnmuteAsync),
+        Of("health crashes", Privilege.Cluster, "{name} --acknowledge", async (admin, run) =>
+            (await admin.CrashAcknowledgeAsync(new() { Name = run.Subject })).Message
         ),
         Of("dashboard user", Privilege.Admin, "!{name} --role={role}", SetPasswordAsync),
         Of("auth caps", Privilege.Admin, "!{name} --allow={allow}", async (admin, run) =>
@@ -100,8 +101,17 @@ internal static class ClusterButtons
     {
         string time = run.Change.Option("for");
         uint seconds = (uint)Durations.Parse(time, least: TimeSpan.FromSeconds(1), warn: run.Caller.Warn).TotalSeconds;
-        var request = new HealthMuteRequest { Code = run.Subject, DurationSeconds = seconds };
+        var request = new HealthMuteRequest { DurationSeconds = seconds };
+        (request.Cause, request.Code) = run.Change.Has("cause") ? (run.Subject, "") : ("", run.Subject);
         return (await HealthMuting.MuteAsync(admin, request, CancellationToken.None)).Text;
+    }
+
+    // A cause that is one check has that check's code as its id, and either may have the mute.
+    private static async Task<string> UnmuteAsync(AdminClient admin, ChangeRun run)
+    {
+        bool isCause = (await admin.HealthAsync(new())).Causes.Any(cause => cause.HasMute && cause.Id == run.Subject);
+        HealthUnmuteRequest request = isCause ? new() { Cause = run.Subject } : new() { Code = run.Subject };
+        return ChangeText.Of(await admin.HealthUnmuteAsync(request), $"{run.Subject} unmuted");
     }
 
     private static async Task<string> SetPasswordAsync(AdminClient admin, ChangeRun run)

@@ -7,6 +7,10 @@ namespace Storage.Dashboard;
 /// <summary>The buttons for schedules. Each calls one method of the service, in the user's name.</summary>
 internal static class ScheduleButtons
 {
+    private const string Rules =
+        "--keep-last={last}? --keep-hourly={hourly}? --keep-daily={daily}? --keep-weekly={weekly}? "
+        + "--keep-monthly={monthly}?";
+
     public static IReadOnlyList<Button> All { get; } =
     [
         new(
@@ -14,10 +18,33 @@ internal static class ScheduleButtons
             Privilege.Volumes,
             "{name} --volume={volume}? --group={group}? --pool={pool}? --namespace={namespace}? "
                 + "--target={target}? --every={every} --at={at}? "
-                + "--time-zone={zone}? --keep-last={last}? --keep-daily={daily}? --keep-weekly={weekly}? "
-                + "--freeze? --require-freeze?",
+                + "--time-zone={zone}? "
+                + Rules
+                + " --freeze? --require-freeze?",
             CreateAsync
         ),
+        new(
+            "schedule set",
+            Privilege.Volumes,
+            "{schedule} --every={every} --at={at|none} --time-zone={zone|UTC} "
+                + Rules
+                + " --freeze={freeze}? --require-freeze={require}?",
+            SetAsync
+        ),
+        new("schedule pause", Privilege.Volumes, "{schedule}", async run =>
+        {
+            Schedule paused = await UpdateAsync(run, new() { Paused = true });
+            return $"schedule {paused.Name} takes and removes nothing until you resume it";
+        }),
+        new("schedule resume", Privilege.Volumes, "{schedule}", async run =>
+            Next(await UpdateAsync(run, new() { Paused = false }))
+        ),
+        new("schedule run", Privilege.Volumes, "{schedule}", async run =>
+        {
+            var request = new RunScheduleRequest { Schedule = run.Subject };
+            Schedule due = await run.CallAsync(all => all.Schedules.RunAsync(request, run.Caller, default));
+            return $"schedule {due.Name}: a {due.Kind} is due now";
+        }),
         new("schedule rm", Privilege.Volumes, "!{schedule}", async run =>
         {
             var request = new RemoveScheduleRequest { Schedule = run.Subject, MustExist = true };
@@ -34,8 +61,10 @@ internal static class ScheduleButtons
         var keep = new BackupRetention
         {
             Last = form.FindCount("keep-last", "runs") ?? 0,
+            Hourly = form.FindCount("keep-hourly", "hours") ?? 0,
             Daily = form.FindCount("keep-daily", "days") ?? 0,
             Weekly = form.FindCount("keep-weekly", "weeks") ?? 0,
+            Monthly = form.FindCount("keep-monthly", "months") ?? 0,
         };
         var request = new CreateScheduleRequest
         {
@@ -52,7 +81,50 @@ internal static class ScheduleButtons
             Freeze = form.Has("freeze"),
             RequireFreeze = form.Has("require-freeze"),
         };
-        Schedule made = await run.CallAsync(all => all.Schedules.CreateAsync(request, run.Caller, default));
-        return $"schedule {made.Name} takes its next {made.Kind} at {made.NextRun}";
+        return Next(await run.CallAsync(all => all.Schedules.CreateAsync(request, run.Caller, default)));
     }
+
+    private static async Task<string> SetAsync(ChangeRun run)
+    {
+        Change form = run.Change;
+        var request = new UpdateScheduleRequest
+        {
+            At = form.Option("at") is var at && at != "none" ? at : "",
+            TimeZone = form.Option("time-zone"),
+        };
+        ScheduleText.SetEvery(request, form.Option("every"), run.Caller.Warn);
+        Count("keep-last", "runs", count => request.KeepLast = count);
+        Count("keep-hourly", "hours", count => request.KeepHourly = count);
+        Count("keep-daily", "days", count => request.KeepDaily = count);
+        Count("keep-weekly", "weeks", count => request.KeepWeekly = count);
+        Count("keep-monthly", "months", count => request.KeepMonthly = count);
+        if (form.FindOption("freeze") is { } freeze)
+        {
+            request.Freeze = freeze == "true";
+        }
+
+        if (form.FindOption("require-freeze") is { } require)
+        {
+            request.RequireFreeze = require == "true";
+        }
+
+        Schedule now = await UpdateAsync(run, request);
+        return $"{Next(now)}, and keeps {ScheduleText.Keeps(now)}";
+
+        void Count(string option, string units, Action<int> set)
+        {
+            if (form.FindCount(option, units) is { } count)
+            {
+                set(count);
+            }
+        }
+    }
+
+    private static Task<Schedule> UpdateAsync(ChangeRun run, UpdateScheduleRequest request) =>
+        run.CallAsync(all => all.Schedules.UpdateAsync(new(request) { Schedule = run.Subject }, run.Caller, default));
+
+    private static string Next(Schedule schedule) =>
+        schedule.HasPausedSince
+            ? $"schedule {schedule.Name} stays paused"
+            : $"schedule {schedule.Name} takes its next {schedule.Kind} at {schedule.NextRun}";
 }

@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using Storage.Contracts;
 using Storage.Daemons.Monitors;
+using Storage.Nodes.Benchmark;
+using Storage.Nodes.Results;
 using Storage.Observability;
 using Storage.Reactor;
 using Storage.Rpc.Admin;
@@ -14,6 +16,7 @@ internal sealed class ClusterReadings
 {
     // A costly read keeps the leader or the OSDs busy for a twentieth of the time at most.
     private const int RestPerWork = 20;
+    private const int MostHosts = 1000;
 
     private readonly ClusterObserver _view;
     private readonly SharedReading<ClusterPicture> _picture;
@@ -23,8 +26,8 @@ internal sealed class ClusterReadings
     private readonly SharedReading<Dictionary<string, VolumeLoad>> _loads;
     private readonly SharedReading<MirrorReport> _mirrors;
     private readonly ConcurrentDictionary<(DateOnly, BillGrouping), SharedReading<List<BillRow>>> _bills = new();
+    private readonly ConcurrentDictionary<string, SharedReading<HostLoad>> _hosts = new();
     private int _billsInWork;
-    private int _isRecording;
 
     public ClusterReadings(ClusterObserver view)
     {
@@ -37,8 +40,11 @@ internal sealed class ClusterReadings
         _mirrors = Share(AskMirrorsAsync, 60, _ => TimeSpan.FromSeconds(4));
     }
 
-    /// <summary>The loads of volumes since somebody has first looked at one through this monitor.</summary>
+    /// <summary>The loads of volumes since <see cref="StartRecording"/>.</summary>
     public VolumeHistory Volumes { get; } = new();
+
+    /// <summary>Fills <see cref="Volumes"/> until the monitor ends. Call it once.</summary>
+    public void StartRecording() => RecordLoadsAsync(_view.Ending).Watch();
 
     /// <summary>Reads the state of the cluster, or gives the last known one. It never fails.</summary>
     public async Task<ClusterState> ReadStateAsync()
@@ -82,13 +88,26 @@ internal sealed class ClusterReadings
     /// takes more than a second, so a page gets it when it is next refreshed.</summary>
     public async Task<IReadOnlyDictionary<string, VolumeLoad>?> ReadLoadsAsync()
     {
-        if (Interlocked.Exchange(ref _isRecording, 1) == 0)
-        {
-            RecordLoadsAsync(_view.Ending).Watch();
-        }
-
         Reading<Dictionary<string, VolumeLoad>> read = await _loads.GetAsync(TimeSpan.FromSeconds(0.1));
         return DateTimeOffset.UtcNow - read.Time < TimeSpan.FromSeconds(15) ? read.Value : null;
+    }
+
+    /// <summary>Asks a daemon of a node how busy its machine is. That takes a second, so a page gets the figures when
+    /// it is next refreshed.</summary>
+    public Task<Reading<HostLoad>> ReadHostAsync(ListedNode node)
+    {
+        // It is kept by the daemons that may be asked, so a node whose daemons change gets another one.
+        string[] up = [.. node.Daemons.Except(node.Down)];
+        if (_hosts.Count > MostHosts)
+        {
+            _hosts.Clear();
+        }
+
+        return _hosts
+            .GetOrAdd(string.Join(' ', up), _ =>
+                Share(token => MeasureHostAsync(up, token), 15, _ => TimeSpan.FromSeconds(3))
+            )
+            .GetAsync(TimeSpan.FromSeconds(0.1));
     }
 
     /// <summary>Reports on all mirrors. A peer that does not answer delays that by seconds.</summary>
@@ -125,13 +144,16 @@ internal sealed class ClusterReadings
             "the history of the volumes' loads",
             VolumeHistory.Interval,
             RecordAsync,
-            ending,
-            beginsAtOnce: true
+            ending
         );
 
         async Task RecordAsync()
         {
-            if (await _loads.GetAsync(VolumeHistory.Interval) is { Value: { } loads } read && read.Time != recorded)
+            if (
+                _view.HasLeader
+                && await _loads.GetAsync(VolumeHistory.Interval) is { Value: { } loads } read
+                && read.Time != recorded
+            )
             {
                 Volumes.Add((recorded = read.Time).ToUnixTimeSeconds(), loads);
             }
@@ -150,6 +172,20 @@ internal sealed class ClusterReadings
         return (await client.CallAsync(all => all.VolumeUsage.ListAllTrafficAsync(Caller.Self, cancellation)))
             .GroupBy(traffic => traffic.Volume.Split('@')[0])
             .ToDictionary(volume => volume.Key, VolumeLoad.Of);
+    }
+
+    // A monitor's web server runs anyway, while that of an OSD would be started for this.
+    private async Task<HostLoad> MeasureHostAsync(string[] daemons, CancellationToken cancellation)
+    {
+        IEnumerable<ScrapeTarget> known = (await _daemons.GetAsync(TimeSpan.FromSeconds(3))).Value ?? [];
+        ScrapeTarget asked = known.Where(one => daemons.Contains(one.Name)).MinBy(one => one.Role != "mon")
+            ?? throw new IOException("no monitor or OSD of the node has told its address.");
+        return await HostLoad.MeasureAsync(
+            _view.Cluster,
+            asked.Address,
+            asked.Host == _view.Context.Label.Host,
+            cancellation
+        );
     }
 
     private async Task<MirrorReport> AskMirrorsAsync(CancellationToken cancellation) =>

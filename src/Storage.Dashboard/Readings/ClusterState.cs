@@ -12,14 +12,15 @@ internal sealed record ClusterState(ClusterPicture? Picture, bool HasQuorum, str
     /// <summary>Whether the picture shows the cluster as it is now.</summary>
     public bool IsCurrent => this is { HasQuorum: true, Problem: null, Picture: not null };
 
-    /// <summary>The health checks that are raised and not muted, in the order of their causes.</summary>
-    public HealthCheck[] Alerts { get; } = [.. Picture?.Status.Checks.Where(check => !check.Muted) ?? []];
+    /// <summary>What is wrong and not muted, the most pressing first.</summary>
+    public Alert[] Alerts { get; } =
+    [.. Alert.Of(Picture?.Status.Causes ?? [], Picture?.Status.Checks ?? []).Where(alert => !alert.IsMuted)];
 
     /// <summary>The most pressing causes and who suffers. A leader of release 1.4 tells only of checks.</summary>
     public string Headline =>
         Picture?.Status.Headline is [_, ..] told
             ? told
-            : string.Join("; ", Alerts.Take(3).Select(check => check.Summary));
+            : string.Join("; ", Alerts.Take(3).Select(alert => alert.Cause.What));
 
     /// <summary>The colour of the cluster's health, and a word for it.</summary>
     public (string Tone, string Text) Verdict =>
@@ -35,6 +36,13 @@ internal sealed record ClusterState(ClusterPicture? Picture, bool HasQuorum, str
             HealthStatus.Warn => ("warn", "Warning"),
             _ => ("bad", "Error"),
         };
+
+    /// <summary>The colour of an OSD and a few words for it. One that works is not green while an alert names it.
+    /// </summary>
+    public (string Tone, string Text) Judge(OsdInfo osd) =>
+        Show.JudgeOsd(osd) is var own && own.Tone == "good" && Alerts.Any(alert => alert.IsAbout("", [$"osd.{osd.Id}"]))
+            ? ("warn", $"{own.Text}, see alerts")
+            : own;
 
     /// <summary>The picture, for a page that has nothing to show without one.</summary>
     /// <exception cref="TimeoutException">There is none.</exception>

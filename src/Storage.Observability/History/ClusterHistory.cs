@@ -20,6 +20,17 @@ public readonly record struct ClusterSample(
 /// <summary>An OSD at one look.</summary>
 public readonly record struct OsdSample(long UnixSeconds, float Fill, float CommitLatency, float Operations);
 
+/// <summary>A pool at one look. Rates are per second.</summary>
+public readonly record struct PoolSample(
+    long UnixSeconds,
+    float Reads,
+    float Writes,
+    float ReadBytes,
+    float WriteBytes,
+    float StoredBytes,
+    float UsedBytes
+);
+
 /// <summary>The last day: every sample of the last ten minutes, and means of a minute before. One writer; readers get
 /// lists that never change.</summary>
 public sealed class ClusterHistory
@@ -42,6 +53,10 @@ public sealed class ClusterHistory
     /// <summary>The samples of each OSD, by its number.</summary>
     public ImmutableDictionary<int, OsdSample[]> Osds { get; private set; } =
         ImmutableDictionary<int, OsdSample[]>.Empty;
+
+    /// <summary>The samples of each pool, by its id. They are taken with those of the OSDs.</summary>
+    public ImmutableDictionary<long, PoolSample[]> Pools { get; private set; } =
+        ImmutableDictionary<long, PoolSample[]>.Empty;
 
     /// <summary>Notes one look at the cluster, unless some PGs have not been reported yet.</summary>
     public void Add(ClusterPicture cluster, DateTimeOffset time)
@@ -82,12 +97,31 @@ public sealed class ClusterHistory
         {
             _osdsNotedAt = now;
             Osds = cluster.Osds.ToImmutableDictionary(osd => osd.Id, Extend);
+            Pools = cluster.Pools.ToImmutableDictionary(pool => pool.Id, ExtendPool);
         }
 
         bool IsOutside(long at, int seconds) => at <= now - seconds || at > now;
         float More(int osd, Func<IoTotals, double> count) =>
             before.TryGetValue(osd, out IoTotals? known) ? (float)Math.Max(0, count(totals[osd]) - count(known)) : 0;
         float All(Func<IoTotals, double> count) => totals.Keys.Sum(osd => More(osd, count));
+        PoolSample[] ExtendPool(PoolInfo pool)
+        {
+            IoRates rates = pool.ClientIo ?? new();
+            return
+            [
+                .. Pools.GetValueOrDefault(pool.Id, []).Where(old => !IsOutside(old.UnixSeconds, Day)),
+                new(
+                    now,
+                    (float)rates.ReadOpsPerSecond,
+                    (float)rates.WriteOpsPerSecond,
+                    (float)rates.ReadBytesPerSecond,
+                    (float)rates.WriteBytesPerSecond,
+                    pool.StoredBytes,
+                    pool.UsedBytes
+                ),
+            ];
+        }
+
         OsdSample[] Extend(OsdInfo osd)
         {
             IEnumerable<OsdSample> kept = (Osds.GetValueOrDefault(osd.Id) ?? []).Where(old =>

@@ -16,6 +16,16 @@ public sealed class LoadFiguresTests : IDisposable
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
     [Fact]
+    public void AHostTellsItsCoresMemoryAndLinks()
+    {
+        var load = HostLoad.Between(HostPage(10), HostPage(20));
+
+        Assert.Equal((2, 0.25, 8 << 20, 2 << 20), (load.Cores, load.BusyShare, load.MemoryBytes, load.AvailableBytes));
+        Assert.Equal([new("eth0", 1.2e9, 1000, 1.25e9), new("virtio0", 1.2e9, 1000, null)], load.Links);
+        Assert.Throws<IOException>(() => HostLoad.Between(HostPage(20), HostPage(10)));
+    }
+
+    [Fact]
     public void SharesAreOfTheDaemonsOwnClock()
     {
         LoadFigures figures = Between(s_osd, OsdPage(100, 1), OsdPage(104, 2));
@@ -90,6 +100,7 @@ public sealed class LoadFiguresTests : IDisposable
 
     private MetricSample HostPage(long seconds)
     {
+        Write("proc/meminfo", "MemTotal:        8192 kB\nMemFree:          1 kB\nMemAvailable:    2048 kB");
         Write("proc/stat", $"cpu  7 0 7 {100 * seconds} {50 * seconds} 0 0 0 0 0\ncpu0 1\ncpu1 1\nintr 5\nctxt 9");
         foreach ((string link, int speed) in ((string, int)[])[("bond0", 20000), ("eth0", 10000), ("virtio0", -1)])
         {
