@@ -12,6 +12,7 @@ namespace Storage.Simulation.Jobs;
 /// <summary>A volume whose guest counts upwards, and of which a schedule takes a snapshot each second. A snapshot must
 /// hold what was written before its due time. The schedule must keep its two newest ones, and the user's own.
 /// A clock that is days ahead may have made its first run, which must neither stop it nor cost a good snapshot.
+/// Its user may pause it while the guest writes. A paused one must run when it is asked to, and only then.
 /// </summary>
 internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
 {
@@ -20,10 +21,13 @@ internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
 
     private readonly List<DateTimeOffset> _writes = [];
     private bool _wasMisled;
+    private string _askedFor = "";
 
     public VolumeName Name => disk.Name;
 
     private ClusterServices User => processes.Steady;
+
+    private bool CanPause => User.Context.Client.Map!.Level >= FormatLevel.PausedSchedules;
 
     private string ScheduleName => $"{Name.Pool}/often";
 
@@ -52,11 +56,23 @@ internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
     {
         await disk.WriteAsync(draws, 0, _writes.Count + 1);
         _writes.Add(User.Context.Time.GetUtcNow());
+        if (CanPause && draws.Next(8) == 0)
+        {
+            await SetPausedAsync(draws.Next(2) == 0);
+        }
     }
 
     /// <summary>Waits for some runs after the last write, removes the schedule, and compares its snapshots.</summary>
     public async Task CheckAsync(Coverage coverage)
     {
+        if (CanPause)
+        {
+            await SetPausedAsync(false);
+            await AwaitRunsAsync();
+            await CheckPauseAsync();
+            coverage.Count("job.schedule_paused");
+        }
+
         (Schedule schedule, DateTimeOffset horizon) = await AwaitRunsAsync();
         await User.Schedules.RemoveAsync(new() { Schedule = ScheduleName }, Caller.Self, default);
         await processes.EndAsync();
@@ -103,6 +119,53 @@ internal sealed class ScheduledDisk(JobProcesses processes, ModelDisk disk)
             CultureInfo.InvariantCulture,
             DateTimeStyles.AssumeUniversal
         );
+
+    private Task<Schedule> SetPausedAsync(bool isPaused) =>
+        User.Schedules.UpdateAsync(new() { Schedule = ScheduleName, Paused = isPaused }, Caller.Self, default);
+
+    private async Task CheckPauseAsync()
+    {
+        Schedule paused = await SetPausedAsync(true);
+        await ExpectNoRunAsync(paused);
+
+        // A leap of the clocks makes the service refuse, until a gateway has brought the schedule back.
+        Schedule now = paused;
+        for (bool isAsked = false; now.LastRun == paused.LastRun; now = await PollAsync())
+        {
+            isAsked = (isAsked && now.NextRun == _askedFor) || await TryAskAsync();
+        }
+
+        await SetPausedAsync(false);
+    }
+
+    private async Task<bool> TryAskAsync()
+    {
+        try
+        {
+            _askedFor = (
+                await User.Schedules.RunAsync(new() { Schedule = ScheduleName }, Caller.Self, default)
+            ).NextRun;
+            return true;
+        }
+        catch (ServiceException e) when (e.Code == ErrorCode.Conflict)
+        {
+            return false;
+        }
+    }
+
+    // Waits until gateways have passed over a due time.
+    private async Task ExpectNoRunAsync(Schedule paused)
+    {
+        Schedule now;
+        do
+        {
+            now = await PollAsync();
+            if (now.LastRun != paused.LastRun || now.State != "paused")
+            {
+                throw new SimulationFailedException($"a paused schedule is {now.State}, and has run at {now.LastRun}");
+            }
+        } while (now.NextRun == paused.NextRun);
+    }
 
     private async Task RunOnceAtAsync(ClusterServices gateway)
     {

@@ -165,6 +165,7 @@ public static class StandardRuns
                 "job.rollback_replaced",
                 "job.schedule_brought_back",
                 "job.schedule_checked",
+                "job.schedule_paused",
                 "job.taken_over",
                 "loops.burst_in_order",
                 "loops.helper_stood_still",
