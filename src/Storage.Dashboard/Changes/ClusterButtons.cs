@@ -43,7 +43,7 @@ internal static class ClusterButtons
         Of("pg repair", Privilege.Cluster, "!{pg}", (admin, run) => ScrubAsync(admin, run, ScrubKind.Repair)),
         Of("health mute", Privilege.Cluster, "{*code} --for={time} --cause?", MuteAsync),
         Of("health unmute", Privilege.Cluster, "{*code}", UnmuteAsync),
-        Of("health crashes", Privilege.Cluster, "{name} --acknowledge", async (admin, run) =>
+        Of("health crashes", Privilege.Cluster, "{*name} --acknowledge", async (admin, run) =>
             (await admin.CrashAcknowledgeAsync(new() { Name = run.Subject })).Message
         ),
         Of("dashboard user", Privilege.Admin, "!{name} --role={role}", SetPasswordAsync),
