@@ -114,6 +114,7 @@ public sealed class CallForHelpTests(ClusterFixture cluster)
         string[] expected =
         [
             "anybody 127.0.0.1 admin ConfigSet x_audited ok",
+            "anybody 127.0.0.1 command config set mon ok",
             "anybody  command volume create audited ok", // it reaches its own machine's monitor by a Unix socket
             "anybody 127.0.0.1 api RemoveVolume audited ok",
             "s3:demo 127.0.0.1 s3 CreateBucket audited ok",
@@ -123,7 +124,7 @@ public sealed class CallForHelpTests(ClusterFixture cluster)
         ];
         await cluster.WaitAsync("the entries", () =>
             Task.FromResult(
-                syslog.Messages.Count(line => line.Contains("audited", StringComparison.OrdinalIgnoreCase)) >= 6
+                syslog.Messages.Count(line => line.Contains("audited", StringComparison.OrdinalIgnoreCase)) >= 7
                     && syslog.Messages.Any(line => line.Contains("password is wrong", StringComparison.Ordinal))
             )
         );
@@ -131,7 +132,11 @@ public sealed class CallForHelpTests(ClusterFixture cluster)
         await RunAsync("config reset mon x_audited");
 
         string listed = await RunAsync("audit ls --since 10m --json");
-        Assert.Superset(expected.ToHashSet(), JsonNode.Parse(listed)!["entries"]!.AsArray().Select(LineOf).ToHashSet());
+        JsonArray entries = JsonNode.Parse(listed)!["entries"]!.AsArray();
+        Assert.Superset(
+            expected.ToHashSet(),
+            entries.Concat(entries.SelectMany(entry => entry!["calls"]!.AsArray())).Select(LineOf).ToHashSet()
+        );
         Assert.Superset(
             expected.ToHashSet(),
             syslog.Messages.Select(line => LineOf(JsonNode.Parse(line.Split(' ', 8)[7]))).ToHashSet()
@@ -144,6 +149,23 @@ public sealed class CallForHelpTests(ClusterFixture cluster)
                 ' ',
                 ((string[])["who", "from", "face", "action", "subject", "result"]).Select(field => entry![field])
             );
+    }
+
+    [Fact]
+    public async Task ACommandThatStopsTheQuorumIsInTheAuditLogOnceTheMonitorsAreBack()
+    {
+        await cluster.WholeAsync();
+
+        await RunAsync("daemon stop mon.a mon.b --yes-i-really-mean-it");
+        await RunAsync("daemon start mon.a mon.b");
+        await cluster.WholeAsync();
+
+        string listed = await RunAsync("audit ls mon.a --face command --since 10m --json");
+        JsonNode stop = JsonNode.Parse(listed)!["entries"]!
+            .AsArray()
+            .Single(entry => $"{entry!["action"]} {entry["details"]}" == "daemon stop mon.b --yes-i-really-mean-it")!;
+        Assert.Equal("ok", (string?)stop["result"]);
+        Assert.NotEmpty((string)stop["login"]!);
     }
 
     private async Task<string> RunAsync(string line) => (await cluster.StorageAsync(line.Split(' '))).Expect().Output;

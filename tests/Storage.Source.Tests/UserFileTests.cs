@@ -56,6 +56,20 @@ public sealed partial class UserFileTests
             select $"{file} has {call.Value}: use UserText or UserOutputStream"
         );
 
+    // Bytes are for images, exports and passphrases. A command that decodes them itself forgets blanks or emptiness.
+    [Fact]
+    public void ACommandReadsTextOnlyAsADocumentOrASecret() =>
+        Repository.ExpectNone(
+            from file in Repository.Files(".cs")
+            where file.StartsWith("src/Storage.Cli/", StringComparison.Ordinal)
+            where !file.EndsWith("/LibvirtHookCommand.cs", StringComparison.Ordinal) // libvirt writes its input
+            from Match call in OwnDecoding().Matches(Repository.Read(file))
+            select $"{file} has {call.Value}: use UserText.ReadDocument or UserText.ReadSecret"
+        );
+
+    [GeneratedRegex(@"\bUserText\s*\.(Decode|ToUtf8|ReadText)\b|\bGetString\(\s*UserText\b")]
+    private static partial Regex OwnDecoding();
+
     [GeneratedRegex(
         @"\bFile\.(Read|Write|Append|Open|Create(Text)?\()\w*|\bConsole\.(In\b|ReadLine|OpenStandard\w+)"
             + @"|\bnew FileStream\(|\bnew Stream(Reader|Writer)\((run\.Get|file\b|path\b)|FromPemFile"
