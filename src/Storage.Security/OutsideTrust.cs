@@ -76,16 +76,16 @@ public sealed record OutsideTrust(string? Pem, string Option)
             {
                 // The library for mail passes the host's name in place of its stream.
                 string? host = sender as string ?? (sender as SslStream)?.TargetHostName;
-                if (FindFault(host, shown, chain, errors) is not { } fault)
-                {
-                    return true;
-                }
-
-                // For 'false' the runtime would say only that a callback has refused.
-                Refused?.Invoke(fault);
-                throw new AuthenticationException(fault);
+                return FindFault(host, shown, chain, errors) is not { } fault || Refuse(fault);
             },
         };
+
+    // For 'false' the runtime would say only that a callback has refused.
+    private bool Refuse(string fault)
+    {
+        Refused?.Invoke(fault);
+        throw new AuthenticationException(fault);
+    }
 
     private static X509ChainStatusFlags FlagsOf(X509Chain chain) =>
         chain.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, (all, one) => all | one.Status);
