@@ -55,7 +55,7 @@ public static class CommandSession
             throw new OperatorException(
                 refused.IsCompleted
                     ? refused.Result
-                    : "no monitor sent a cluster map within 30 s. Is the cluster running (storage daemons)? A "
+                    : "no monitor sent a cluster map within 30 s. Is the cluster running (storage daemon ls)? A "
                         + "secure one answers nobody without an identity."
             );
         }

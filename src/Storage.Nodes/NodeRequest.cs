@@ -73,7 +73,7 @@ public sealed record NodeRequest(
         {
             throw new OperatorException(
                 $"this machine is the node {known.Name} already, whose name, ports and location stay; 'storage "
-                    + "osd crush move' gives it another place."
+                    + "crush move' gives it another place."
             );
         }
 

@@ -37,7 +37,7 @@ public static class Failures
                 $"no monitor serves requests: {rpc.Status.Detail}. Start the missing monitors with 'storage node "
                     + "start' on their nodes; 'storage mon status' says which they are.",
             RpcException { StatusCode: StatusCode.Unavailable } rpc =>
-                $"no monitor serves requests: {rpc.Status.Detail}. Is the cluster running (storage daemons), and a "
+                $"no monitor serves requests: {rpc.Status.Detail}. Is the cluster running (storage daemon ls), and a "
                     + "majority of its monitors? A secure cluster hangs up on whoever has no identity.",
             RpcException { StatusCode: StatusCode.DeadlineExceeded } rpc =>
                 $"the monitors did not answer in time: {rpc.Status.Detail}. If this was a change, look with "

@@ -70,7 +70,7 @@ public sealed class CopiesAboveCodeTests
         var reply = (ChangeReply)cluster.Core.Admin("FinishUpgrade", new FinishUpgradeRequest()).Reply!;
 
         Assert.Equal(expected, KnownSettings.TierShareRatio.In(cluster.Map));
-        Assert.Equal(expected == 1, reply.Message.Contains("config rm global", StringComparison.Ordinal));
+        Assert.Equal(expected == 1, reply.Message.Contains("config reset global", StringComparison.Ordinal));
     }
 
     private static PoolCreateReply Create(TierHarness cluster, string deviceClass, uint data, uint parity, string use)

@@ -107,7 +107,7 @@ public sealed class DaemonIdentityTests
         core.Settle();
         core.Admin("OsdPurge", new OsdPurgeRequest { Osd = 0, Confirmed = true });
 
-        Assert.EndsWith("'storage osd crush remove host0'", Withdraw("node.host0"));
+        Assert.EndsWith("'storage crush rm host0'", Withdraw("node.host0"));
         Assert.EndsWith("withdrawn", Withdraw("node.host1"));
 
         string Withdraw(string name) =>

@@ -55,7 +55,7 @@ internal static partial class Remedies
         "schedule ls",
         "share",
         "status",
-        "target show",
+        "target info",
         "upgrade next",
         "volume accept-lapse",
     ];

@@ -201,7 +201,7 @@ internal static class VolumeQueryCommands
 
         if (volume.Exported)
         {
-            yield return "  exported:     by iSCSI or NVMe/TCP (see 'storage target show')";
+            yield return "  exported:     by iSCSI or NVMe/TCP (see 'storage target info')";
         }
 
         IEnumerable<string> openers = volume.Openers.Select(opener => Describe(opener, volume));

@@ -30,7 +30,7 @@ public static partial class HealthCodes
             "PATHS_CONTENDED",
             "Hosts have used a disk through several gateways at once for half a minute, which makes it slow.",
             """
-            `storage target show VOLUME` lists the hosts' paths. Repair broken ones, so that all hosts reach one
+            `storage target info VOLUME` lists the hosts' paths. Repair broken ones, so that all hosts reach one
             gateway, and let each host use only the [optimized path](../use/attach.md#paths-and-failover).
             """
         );

@@ -3,7 +3,7 @@ using Storage.Coding;
 namespace Storage.Cluster;
 
 /// <summary>Declares each health code: its name, group, usual level, meaning and remedy. Checks and their readers use
-/// these properties. Mutes, metrics, <c>health help</c>, the dashboard and the manual's page are made from them.
+/// these properties. Mutes, metrics, <c>health explain</c>, the dashboard and the manual's page are made from them.
 /// </summary>
 /// <remarks>The first use makes all declarations, so code that only builds the command line does not use them.
 /// Each group has its own file, in which the group's field has to stand before its codes.</remarks>

@@ -14,7 +14,7 @@ internal sealed record ScenarioFile
     /// <summary>1.</summary>
     public required int Version { get; init; }
 
-    /// <summary>One line for <c>fault list</c>.</summary>
+    /// <summary>One line for <c>fault ls</c>.</summary>
     public required string Description { get; init; }
 
     /// <summary>How long faults are injected.</summary>

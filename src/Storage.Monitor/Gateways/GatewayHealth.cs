@@ -59,7 +59,7 @@ internal static class GatewayHealth
             HealthCodes.PathsContended,
             $"locks of shared disks keep going round at {HealthReport.Plural(contended.Length, "gateway")}",
             contended,
-            "repair the hosts' broken paths ('storage target show VOLUME' lists their sessions), and set each host to "
+            "repair the hosts' broken paths ('storage target info VOLUME' lists their sessions), and set each host to "
                 + "use only the optimized path (ALUA or ANA)"
         );
 

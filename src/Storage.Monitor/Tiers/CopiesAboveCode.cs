@@ -52,7 +52,7 @@ internal static class CopiesAboveCode
 
         draft.SetConfiguration($"global/{ratio.Name}", "1");
         return $"The fast tier of {string.Join(", ", pools)} shares its disks with a slower one, and keeps all data "
-            + $"that fits. To keep only the busiest data there, run 'storage config rm global {ratio.Name}'";
+            + $"that fits. To keep only the busiest data there, run 'storage config reset global {ratio.Name}'";
 
         bool HasCopiesAboveCode(PoolInfo owner) =>
             map.TiersOf(owner)

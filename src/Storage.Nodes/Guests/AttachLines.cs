@@ -132,7 +132,7 @@ public sealed class AttachLines(ClusterFile cluster, IEnumerable<GatewayRecord> 
         if (volume is { Exported: true, HasSnapshot: false })
         {
             yield return $"volume {volume.FullName} is exported by iSCSI or NVMe, and a host that has it mounted would "
-                + $"damage the guest's data: see 'storage target show {volume.FullName}'";
+                + $"damage the guest's data: see 'storage target info {volume.FullName}'";
         }
 
         if (volume.Attachments.Count > 0)

@@ -314,7 +314,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             : request.Redundancy?.ToString() is { } code && code != first.Redundancy
                 ? $"--redundancy {code}, but it was made with {first.Redundancy ?? "copies"}"
             : request.OsdClasses?.SequenceEqual(first.OsdClasses ?? []) == false
-                ? "--classes, but its OSDs began with others ('storage osd crush set-device-class' changes them)"
+                ? "--classes, but its OSDs began with others ('storage crush set-device-class' changes them)"
             : request.PortBase is { } port && port != LocalLayout.BaseOf(cluster)
                 ? $"--port-base {port}, but its is {LocalLayout.BaseOf(cluster)}"
             : null;

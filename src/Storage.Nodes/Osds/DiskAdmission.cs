@@ -160,7 +160,7 @@ public sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<Osd
 
     private string Advise(OsdInfo osd, DiskSurvey survey, string path) =>
         HasFolderOf(osd) && new NodeDaemons(folder, _ => { }).Find($"osd.{osd.Id}") is not null
-            ? $"'storage osd remove {osd.Id}' frees it."
+            ? $"'storage osd rm {osd.Id}' frees it."
             : FindMissingPart(osd, survey.PartsOf(Guid.Parse(osd.Uuid)))
                 ?? $"'storage osd activate {path}' starts it here, with its data.";
 }

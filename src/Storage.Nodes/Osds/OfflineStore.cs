@@ -106,6 +106,6 @@ public static class OfflineStore
             : throw new OperatorException($"'{text}' is no placement group: one looks like 2.1f.");
         return store.ListCollections().Contains(collection)
             ? collection
-            : throw new OperatorException($"the store has no placement group {text}: see storage store list.");
+            : throw new OperatorException($"the store has no placement group {text}: see storage store ls.");
     }
 }

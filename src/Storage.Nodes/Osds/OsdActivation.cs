@@ -117,7 +117,7 @@ public sealed class OsdActivation(NodeOsds node)
         if (node.ProcessOf(id) is not { } process)
         {
             throw new OperatorException(
-                $"osd.{id} is not active on this node; 'storage daemons' lists those that are."
+                $"osd.{id} is not active on this node; 'storage daemon ls' lists those that are."
             );
         }
 

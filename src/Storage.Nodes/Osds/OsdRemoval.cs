@@ -5,7 +5,7 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Nodes.Osds;
 
-/// <summary><c>osd remove</c>, for a caller that holds the node.</summary>
+/// <summary><c>osd rm</c>, for a caller that holds the node.</summary>
 public sealed class OsdRemoval(NodeOsds node)
 {
     /// <summary>Moves an OSD's data to the others, then takes it out of the map and empties its disk.</summary>

@@ -173,7 +173,7 @@ public sealed class OsdReplacement(NodeOsds node, bool confirmed)
         {
             throw new OperatorException(
                 $"{plan.Target.Disk.Path} has {Amount.Bytes(plan.ShareBytes)}, too little for the weight of "
-                    + $"osd.{osd.Id}: lower that first (osd crush reweight), or confirm (--yes-i-really-mean-it)."
+                    + $"osd.{osd.Id}: lower that first (crush reweight), or confirm (--yes-i-really-mean-it)."
             );
         }
     }

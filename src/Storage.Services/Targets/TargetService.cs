@@ -137,7 +137,7 @@ public sealed class TargetService(ServiceContext context)
         return request.MustExist && names.Except(record.Hosts.Select(host => host.Name)).FirstOrDefault() is { } unknown
             ? throw new ServiceException(
                 ErrorCode.NotFound,
-                $"the target of {volume} has no host {unknown}: 'storage target show {volume}' lists its hosts"
+                $"the target of {volume} has no host {unknown}: 'storage target info {volume}' lists its hosts"
             )
             : record with
             {

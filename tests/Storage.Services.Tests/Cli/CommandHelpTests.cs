@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Cli.Tests;
@@ -70,6 +71,23 @@ public sealed class CommandHelpTests
         Assert.Empty(parsed.Errors);
         Assert.IsType<Verb>(parsed.CommandResult.Command);
         Assert.Equal(present, string.Join(' ', FormerNames.Translate(released.Split(' '))));
+    }
+
+    [Fact]
+    public void NoMessageAndNoPageAdvisesAFormerName()
+    {
+        string[] advice =
+        [
+            .. from pattern in (string[])["src/*.cs", "src/*.razor", "docs/*.md"]
+            let parts = pattern.Split('/')
+            from file in Directory.EnumerateFiles(Checkout.PathOf(parts[0]), parts[1], SearchOption.AllDirectories)
+            where !file.Contains("/obj/", StringComparison.Ordinal) && !file.Contains("/bin/", StringComparison.Ordinal)
+            let text = File.ReadAllText(file)
+            from name in FormerNames.All
+            where text.Contains("storage " + name.Former, StringComparison.Ordinal)
+            select $"{file}: {name.Former}",
+        ];
+        Assert.Empty(advice);
     }
 
     private static string[] Print(string line)

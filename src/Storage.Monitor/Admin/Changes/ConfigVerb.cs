@@ -104,7 +104,7 @@ internal sealed class ConfigVerb(MapLeader leader)
                         RefusalReason.NotAllowedNow,
                         "daemons of the earlier release cannot read 'auto' here, so finish the upgrade first "
                             + "('storage upgrade finish'). Upgraded OSDs use it already where no number is set "
-                            + $"('storage config rm {section} {request.Key}')"
+                            + $"('storage config reset {section} {request.Key}')"
                     );
                 }
 

@@ -177,7 +177,7 @@ internal sealed class CrushVerbs(MapLeader leader)
         {
             throw new ArgumentException(
                 $"there is none of {string.Join(", ", location.Select(above => $"{above.Type}={above.Name}"))}; add "
-                    + "it first (osd crush add-bucket)"
+                    + "it first (crush add-bucket)"
             );
         }
 
@@ -201,7 +201,7 @@ internal sealed class CrushVerbs(MapLeader leader)
             { Name: { } root }
         )
         {
-            throw new ArgumentException($"there is no root '{root}'; add it first (osd crush add-bucket {root} root)");
+            throw new ArgumentException($"there is no root '{root}'; add it first (crush add-bucket {root} root)");
         }
     }
 

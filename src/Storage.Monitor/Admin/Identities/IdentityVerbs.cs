@@ -196,7 +196,7 @@ internal sealed class IdentityVerbs(MapLeader leader)
         && draft.Crush.TryGetItemId(host, out int id)
         && id < 0
         && !draft.Osds.Any(osd => draft.Crush.GetFailureDomain(osd.Id.Value, "host") == host)
-            ? $"; its empty host stays in 'osd tree' until you run 'storage osd crush remove {host}'"
+            ? $"; its empty host stays in 'osd tree' until you run 'storage crush rm {host}'"
             : "";
 
     private static bool Runs(Entity entity, Cluster.OsdInfo osd) =>

@@ -4,7 +4,7 @@ using System.Text.RegularExpressions;
 
 namespace Storage.Fuzz.Tests.Kit;
 
-/// <summary>One daemon's process and log, as <c>storage daemons --json</c> names them.</summary>
+/// <summary>One daemon's process and log, as <c>storage daemon ls --json</c> names them.</summary>
 internal sealed partial class WatchedDaemon(JsonNode entry)
 {
     /// <summary>Bytes of resident memory that no daemon may reach. An OSD's caches grow until it has 1 GiB.</summary>
