@@ -59,11 +59,9 @@ internal static class BalancerCommands
 
     private static Verb Plan(string name, string description, bool execute)
     {
-        var most = new Option<uint>("--most") { Description = "Move at most so many PGs, and as many primaries." };
-        return new Verb(name, description, $"storage balancer {name}", $"storage balancer {name} --most 10")
-        {
-            most,
-        }.Does(
+        var verb = new Verb(name, description, $"storage balancer {name}", $"storage balancer {name} --most 10");
+        var most = verb.Option<uint>("--most", "Move at most so many PGs, and as many primaries.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (execute && run.Get(most) == 0)

@@ -54,20 +54,14 @@ internal static class BlocklistCommands
 
     private static Verb Add()
     {
-        Argument<string> client = Client();
-        var duration = new Option<string?>("--for")
-        {
-            Description = "Ends by itself after this time, as 30m, 4h or 2d; default 1h.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "add",
             "Fences a client: nothing that it sends is carried out any more.",
             "storage osd blocklist add client.1f3a --for 4h"
-        )
-        {
-            client,
-            duration,
-        }.Does(
+        );
+        var client = verb.Takes(Client());
+        var duration = verb.Option<string?>("--for", "Ends by itself after this time, as 30m, 4h or 2d; default 1h.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 uint seconds = run.Get(duration) is { } text
@@ -90,16 +84,13 @@ internal static class BlocklistCommands
 
     private static Verb Remove()
     {
-        Argument<string> client = Client();
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Confirm: the gateway that held a volume's lock under this number is gone for certain.",
-        };
-        return new Verb("rm", "Takes a fence away before its time.", "storage osd blocklist rm client.1f3a")
-        {
-            client,
-            sure,
-        }.Does(
+        var verb = new Verb("rm", "Takes a fence away before its time.", "storage osd blocklist rm client.1f3a");
+        var client = verb.Takes(Client());
+        var sure = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Confirm: the gateway that held a volume's lock under this number is gone for certain."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new BlocklistRemoveRequest { ClientId = run.Get(client), Confirmed = run.Get(sure) };

@@ -21,13 +21,10 @@ internal static class ConfigCommands
 
     private static Verb Get()
     {
-        Argument<string> section = Section();
-        Argument<string> key = Key();
-        return new Verb("get", "The value in effect for somebody.", "storage config get osd.3 osd_max_backfills")
-        {
-            section,
-            key,
-        }.Does(
+        var verb = new Verb("get", "The value in effect for somebody.", "storage config get osd.3 osd_max_backfills");
+        var section = verb.Takes(Section());
+        var key = verb.Takes(Key());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ConfigGetReply reply = await run
@@ -51,18 +48,14 @@ internal static class ConfigCommands
 
     private static Verb Set()
     {
-        Argument<string> section = Section();
-        Argument<string> key = Key();
-        var value = new Argument<string>("VALUE")
-        {
-            Description = "The new value; a time or a size may have a unit, as in 10m or 2GiB.",
-        };
-        return new Verb("set", "Changes a setting.", "storage config set global mon_osd_down_out_interval 600")
-        {
-            section,
-            key,
-            value,
-        }.Does(
+        var verb = new Verb("set", "Changes a setting.", "storage config set global mon_osd_down_out_interval 600");
+        var section = verb.Takes(Section());
+        var key = verb.Takes(Key());
+        var value = verb.Argument<string>(
+            "VALUE",
+            "The new value; a time or a size may have a unit, as in 10m or 2GiB."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await run
@@ -84,17 +77,14 @@ internal static class ConfigCommands
 
     private static Verb Reset()
     {
-        Argument<string> section = Section();
-        Argument<string> key = Key();
-        return new Verb(
+        var verb = new Verb(
             "reset",
             "Goes back to a setting's default.",
             "storage config reset global mon_osd_down_out_interval"
-        )
-        {
-            section,
-            key,
-        }.Does(
+        );
+        var section = verb.Takes(Section());
+        var key = verb.Takes(Key());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await run
@@ -134,20 +124,14 @@ internal static class ConfigCommands
 
     private static Verb Explain()
     {
-        var key = new Argument<string>("KEY")
-        {
-            Description = "A setting's name; default all.",
-            DefaultValueFactory = _ => "",
-        };
-        Verb verb = new Verb(
+        var verb = new Verb(
             "explain",
             "Meaning, unit, default and range of settings, and when each takes effect.",
             "storage config explain",
             "storage config explain osd_max_backfills"
-        )
-        {
-            key,
-        }.Does(
+        );
+        var key = verb.Argument<string>("KEY", "A setting's name; default all.", byDefault: _ => "");
+        return verb.Does(
             (run, _) =>
             {
                 string name = run.Get(key);
@@ -192,6 +176,5 @@ internal static class ConfigCommands
                 return Task.CompletedTask;
             }
         );
-        return verb;
     }
 }

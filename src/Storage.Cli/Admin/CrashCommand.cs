@@ -11,25 +11,18 @@ internal static class CrashCommand
 {
     public static Verb Build()
     {
-        var name = new Argument<string>("NAME")
-        {
-            Description = "A daemon, as osd.3, or a node; default all.",
-            DefaultValueFactory = _ => "",
-        };
-        var acknowledge = new Option<bool>("--acknowledge")
-        {
-            Description = "Health no longer counts these crashes. They stay in the list.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "crashes",
             "The crashes of OSDs, monitors and gateways in the last 30 days, newest first.",
             "storage health crashes",
             "storage health crashes osd.3 --acknowledge"
-        )
-        {
-            name,
-            acknowledge,
-        }.Does(
+        );
+        var name = verb.Argument<string>("NAME", "A daemon, as osd.3, or a node; default all.", byDefault: _ => "");
+        var acknowledge = verb.Option<bool>(
+            "--acknowledge",
+            "Health no longer counts these crashes. They stay in the list."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new CrashNameRequest { Name = run.Get(name) };

@@ -60,14 +60,8 @@ internal static class CrushCommands
 
     private static Verb Export()
     {
-        var file = new Option<string?>("--output", "-o")
-        {
-            Description = "Write to this file instead of standard output.",
-        };
-        var verb = new Verb("export", "The cluster's CRUSH map in its text form.", "storage crush export -o map.txt")
-        {
-            file,
-        };
+        var verb = new Verb("export", "The cluster's CRUSH map in its text form.", "storage crush export -o map.txt");
+        var file = verb.Option<string?>("--output", "Write to this file instead of standard output.", alias: "-o");
         return verb.Does(
             async (run, cancellation) =>
             {
@@ -92,20 +86,14 @@ internal static class CrushCommands
 
     private static Verb Import()
     {
-        var file = new Argument<string>("FILE")
-        {
-            Description = "A map in its text or compiled form; - reads it from standard input.",
-        };
         var verb = new Verb(
             "import",
             "Replaces the cluster's CRUSH map; data moves accordingly.",
             "storage crush export -o map.txt",
             "storage crush import map.txt"
-        )
-        {
-            file,
-            Changes.Sure,
-        };
+        );
+        var file = verb.Argument<string>("FILE", "A map in its text or compiled form; - reads it from standard input.");
+        verb.Add(Changes.Sure);
         return verb.Does(
             async (run, cancellation) =>
             {

@@ -77,26 +77,24 @@ internal static class GatewayCommands
 
     private static Verb Keepalived()
     {
-        var address = new Argument<string>("ADDRESS") { Description = "The IP address that the nodes are to share." };
-        var kinds = new Option<string[]>("--for")
-        {
-            Description = "The gateway that clients reach there; default s3. Give it twice for both.",
-            DefaultValueFactory = _ => ["s3"],
-        }.AcceptOnlyFromAmong("s3", "nbd");
-        var router = new Option<int?>("--router-id")
-        {
-            Description = "VRRP's number, 1 to 255, unique in the network; default the address's last byte.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "keepalived",
             "Prints this node's configuration for keepalived, with which one address survives the loss of a node.",
             "storage gateway keepalived 10.0.0.100 > /etc/keepalived/keepalived.conf"
-        )
-        {
-            address,
-            kinds,
-            router,
-        }.Does(
+        );
+        var address = verb.Argument<string>("ADDRESS", "The IP address that the nodes are to share.");
+        var kinds = verb.Takes(
+            new Option<string[]>("--for")
+            {
+                Description = "The gateway that clients reach there; default s3. Give it twice for both.",
+                DefaultValueFactory = _ => ["s3"],
+            }.AcceptOnlyFromAmong("s3", "nbd")
+        );
+        var router = verb.Option<int?>(
+            "--router-id",
+            "VRRP's number, 1 to 255, unique in the network; default the address's last byte."
+        );
+        return verb.Does(
             (run, _) =>
             {
                 NodeFile node = NodeFile.TryRead(Nodes.NodeOptions.ClusterOf(run).Folder)
@@ -116,15 +114,13 @@ internal static class GatewayCommands
 
     private static Verb Remove()
     {
-        var name = new Argument<string>("NAME") { Description = "The gateway, as 'gateway ls' names it." };
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Forgets a gateway that is down or stopped. If it starts again, it is listed again.",
             "storage gateway rm nbd.host3:10809"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Argument<string>("NAME", "The gateway, as 'gateway ls' names it.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await run.Admin.GatewayRemoveAsync(

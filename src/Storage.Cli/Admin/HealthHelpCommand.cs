@@ -11,20 +11,14 @@ internal static class HealthHelpCommand
 {
     public static Verb Build()
     {
-        var code = new Argument<string>("CODE")
-        {
-            Description = "A check's code; default all.",
-            DefaultValueFactory = _ => "",
-        };
-        Verb verb = new Verb(
+        var verb = new Verb(
             "explain",
             "What health codes mean, and what to do about one.",
             "storage health explain",
             "storage health explain OSD_DOWN"
-        )
-        {
-            code,
-        }.Does(
+        );
+        var code = verb.Argument<string>("CODE", "A check's code; default all.", byDefault: _ => "");
+        return verb.Does(
             (run, _) =>
             {
                 ExplainedHealthCode[] rows = Explain(run.Get(code));
@@ -32,7 +26,6 @@ internal static class HealthHelpCommand
                 return Task.CompletedTask;
             }
         );
-        return verb;
     }
 
     /// <summary>Explains the code of a name, which may be in lower case; all codes if the name is empty.</summary>

@@ -14,22 +14,19 @@ internal static class HeatCommand
 
     public static Verb Build()
     {
-        var pool = new Argument<string>("POOL") { Description = "The pool; it need not have tiers." };
-        var flash = new Option<string?>("--flash")
-        {
-            Description = "The raw size of the further flash that the advice is about; default 1TiB.",
-            HelpName = "SIZE",
-        };
-        return new Verb(
+        var verb = new Verb(
             "heat",
             "Which share of a pool's data gets which share of its requests, and what more flash would bring.",
             "storage pool heat vms",
             "storage pool heat vms --flash 8TiB --json"
-        )
-        {
-            pool,
-            flash,
-        }.Does(
+        );
+        var pool = verb.Argument<string>("POOL", "The pool; it need not have tiers.");
+        var flash = verb.Option<string?>(
+            "--flash",
+            "The raw size of the further flash that the advice is about; default 1TiB.",
+            "SIZE"
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PoolHeatRequest

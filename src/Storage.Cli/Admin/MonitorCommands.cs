@@ -81,29 +81,21 @@ internal static class MonitorCommands
 
     private static Verb Add()
     {
-        var name = new Argument<string>("NAME") { Description = "A name of its own, as d." };
-        var address = new Option<string?>("--address")
-        {
-            Description = "HOST:PORT for messages; with a local cluster chosen by itself.",
-        };
-        var adminAddress = new Option<string?>("--admin-address") { Description = "HOST:PORT of the admin API." };
-        var folder = new Option<string?>("--folder")
-        {
-            Description = "Make its data folder here; then start it with mon run.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "add",
             "Adds a monitor. It learns first and votes when it has caught up; a local cluster's is started at once.",
             "storage mon add d",
             "storage mon add d --address 127.0.0.1:7000 --admin-address 127.0.0.1:7010 --folder /var/lib/storage/mon.d"
-        )
-        {
-            name,
-            address,
-            adminAddress,
-            folder,
-            DaemonOptions.InsecureNetworkOption,
-        }.Does(
+        );
+        var name = verb.Argument<string>("NAME", "A name of its own, as d.");
+        var address = verb.Option<string?>(
+            "--address",
+            "HOST:PORT for messages; with a local cluster chosen by itself."
+        );
+        var adminAddress = verb.Option<string?>("--admin-address", "HOST:PORT of the admin API.");
+        var folder = verb.Option<string?>("--folder", "Make its data folder here; then start it with mon run.");
+        verb.Add(DaemonOptions.InsecureNetworkOption);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ClusterFile cluster = run.Cluster;
@@ -157,15 +149,13 @@ internal static class MonitorCommands
 
     private static Verb Remove()
     {
-        var name = new Argument<string>("NAME") { Description = "The monitor." };
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes a monitor; one that leads hands over first. Refused where the others would be no majority.",
             "storage mon rm c"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Argument<string>("NAME", "The monitor.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await LocalMonitors
@@ -178,11 +168,14 @@ internal static class MonitorCommands
 
     private static Verb Dump()
     {
-        var epoch = new Option<uint>("--epoch") { Description = "The map of that epoch; default the current one." };
-        return new Verb("dump", "The whole cluster map, as JSON.", "storage mon dump", "storage mon dump --epoch 12")
-        {
-            epoch,
-        }.Does(
+        var verb = new Verb(
+            "dump",
+            "The whole cluster map, as JSON.",
+            "storage mon dump",
+            "storage mon dump --epoch 12"
+        );
+        var epoch = verb.Option<uint>("--epoch", "The map of that epoch; default the current one.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 MapGetReply reply = await run

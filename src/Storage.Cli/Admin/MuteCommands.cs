@@ -13,34 +13,23 @@ internal static class MuteCommands
 
     public static Verb Mute()
     {
-        var name = new Argument<string>("NAME")
-        {
-            Description = "A cause, as host3 or osd.1 ('health --detail' names them), or a check's code, as OSD_DOWN.",
-        };
-        var duration = new Option<string?>("--for")
-        {
-            Description = "Ends by itself after this time, as 30m, 4h or 2d.",
-        };
-        var sticky = new Option<bool>("--sticky")
-        {
-            Description = "Keep the mute when the problem ends or gets worse, so that it hides later problems too.",
-        };
-        var cause = new Option<bool>("--cause")
-        {
-            Description = "With a check's code: also mute the checks that follow from it.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "mute",
             "Takes a cause with all its checks, or one check, out of the cluster's status until it ends or gets worse.",
             "storage health mute host3 --for 2d",
             "storage health mute OSD_DOWN --for 4h"
-        )
-        {
-            name,
-            duration,
-            sticky,
-            cause,
-        }.Does(
+        );
+        var name = verb.Argument<string>(
+            "NAME",
+            "A cause, as host3 or osd.1 ('health --detail' names them), or a check's code, as OSD_DOWN."
+        );
+        var duration = verb.Option<string?>("--for", "Ends by itself after this time, as 30m, 4h or 2d.");
+        var sticky = verb.Option<bool>(
+            "--sticky",
+            "Keep the mute when the problem ends or gets worse, so that it hides later problems too."
+        );
+        var cause = verb.Option<bool>("--cause", "With a check's code: also mute the checks that follow from it.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 uint seconds = run.Get(duration) is { } text
@@ -64,11 +53,9 @@ internal static class MuteCommands
 
     public static Verb Unmute()
     {
-        var name = new Argument<string>("NAME") { Description = "The cause, or the check's code." };
-        return new Verb("unmute", "Ends a mute.", "storage health unmute host3", "storage health unmute OSD_DOWN")
-        {
-            name,
-        }.Does(
+        var verb = new Verb("unmute", "Ends a mute.", "storage health unmute host3", "storage health unmute OSD_DOWN");
+        var name = verb.Argument<string>("NAME", "The cause, or the check's code.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string muted = run.Get(name);

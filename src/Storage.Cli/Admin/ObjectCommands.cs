@@ -29,20 +29,16 @@ internal static class ObjectCommands
 
     private static Verb Put()
     {
-        Option<string> pool = Pool();
-        Argument<string> name = Name();
-        var file = new Argument<string>("FILE") { Description = "The file to store; - for standard input." };
-        return new Verb(
+        var verb = new Verb(
             "put",
             "Stores a file as an object.",
             "storage object put greeting hello.txt --pool scratch",
             "echo hi | storage object put greeting - --pool scratch"
-        )
-        {
-            name,
-            file,
-            pool,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        var file = verb.Argument<string>("FILE", "The file to store; - for standard input.");
+        var pool = verb.Takes(Pool());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 using Stream content = UserText.OpenFileOrInput(run.Get(file));
@@ -57,19 +53,11 @@ internal static class ObjectCommands
 
     private static Verb Get()
     {
-        Option<string> pool = Pool();
-        Argument<string> name = Name();
-        var file = new Argument<string>("FILE")
-        {
-            Description = "Where to; - for standard output.",
-            DefaultValueFactory = _ => "-",
-        };
-        return new Verb("get", "Reads an object into a file.", "storage object get greeting --pool scratch")
-        {
-            name,
-            file,
-            pool,
-        }.Does(
+        var verb = new Verb("get", "Reads an object into a file.", "storage object get greeting --pool scratch");
+        var name = verb.Takes(Name());
+        var file = verb.Argument<string>("FILE", "Where to; - for standard output.", byDefault: _ => "-");
+        var pool = verb.Takes(Pool());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 using UserOutputStream output = UserOutputStream.Open(run.Get(file));
@@ -85,13 +73,10 @@ internal static class ObjectCommands
 
     private static Verb Remove()
     {
-        Option<string> pool = Pool();
-        var names = new Argument<string[]>("OBJECT")
-        {
-            Description = "The objects' names.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return new Verb("rm", "Removes objects.", "storage object rm greeting --pool scratch") { names, pool }.Does(
+        var verb = new Verb("rm", "Removes objects.", "storage object rm greeting --pool scratch");
+        var names = verb.Argument<string[]>("OBJECT", "The objects' names.", ArgumentArity.OneOrMore);
+        var pool = verb.Takes(Pool());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 await run.DoAsync(
@@ -105,16 +90,14 @@ internal static class ObjectCommands
 
     private static Verb List()
     {
-        Option<string> pool = Pool();
-        return new Verb(
+        var verb = new Verb(
             "ls",
             "Names of all objects in a pool, in no order that means anything.",
             "storage object ls --pool scratch",
             "storage object ls --pool scratch --json"
-        )
-        {
-            pool,
-        }.Does(
+        );
+        var pool = verb.Takes(Pool());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var all = new ObjectNames();
@@ -133,13 +116,14 @@ internal static class ObjectCommands
 
     private static Verb Stat()
     {
-        Option<string> pool = Pool();
-        Argument<string> name = Name();
-        return new Verb("stat", "An object's size, version and place.", "storage object stat greeting --pool scratch")
-        {
-            name,
-            pool,
-        }.Does(
+        var verb = new Verb(
+            "stat",
+            "An object's size, version and place.",
+            "storage object stat greeting --pool scratch"
+        );
+        var name = verb.Takes(Name());
+        var pool = verb.Takes(Pool());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ObjectDescription found = await run.CallAsync(
@@ -160,50 +144,30 @@ internal static class ObjectCommands
 
     private static Verb Bench()
     {
-        var mode = new Argument<string>("MODE") { Description = "What to measure: write (overwrites) or read." };
-        mode.AcceptOnlyFromAmong("write", "read");
-        Option<string> pool = Pool();
-        var depth = new Option<int>("--depth")
-        {
-            Description = "Operations under way at once, 1 to 4096.",
-            DefaultValueFactory = _ => 16,
-        };
-        var objectSize = new Option<string>("--object-size")
-        {
-            Description = "Bytes of an object, at most 4MiB.",
-            DefaultValueFactory = _ => "4MiB",
-        };
-        var blockSize = new Option<string>("--block-size")
-        {
-            Description = "Bytes of an operation; divides the object's size.",
-            DefaultValueFactory = _ => "4KiB",
-        };
-        var objects = new Option<int>("--objects")
-        {
-            Description = "How many objects to make and use, 1 to 1000000.",
-            DefaultValueFactory = _ => 64,
-        };
-        var seconds = new Option<int>("--seconds")
-        {
-            Description = "Length of the measured part.",
-            DefaultValueFactory = _ => 10,
-        };
-        return new Verb(
+        var verb = new Verb(
             "bench",
             "Measures a pool with a client of its own and no gateway in between. Makes objects, works at random "
                 + "places of them, and removes them.",
             "storage object bench write --pool scratch --depth 32",
             "storage object bench read --pool scratch --block-size 1MiB --depth 8 --json"
-        )
-        {
-            mode,
-            pool,
-            depth,
-            objectSize,
-            blockSize,
-            objects,
-            seconds,
-        }.Does(
+        );
+        var mode = verb.Argument<string>("MODE", "What to measure: write (overwrites) or read.");
+        var pool = verb.Takes(Pool());
+        var depth = verb.Option<int>("--depth", "Operations under way at once, 1 to 4096.", byDefault: _ => 16);
+        var objectSize = verb.Option<string>("--object-size", "Bytes of an object, at most 4MiB.", byDefault: _ =>
+            "4MiB"
+        );
+        var blockSize = verb.Option<string>(
+            "--block-size",
+            "Bytes of an operation; divides the object's size.",
+            byDefault: _ => "4KiB"
+        );
+        var objects = verb.Option<int>("--objects", "How many objects to make and use, 1 to 1000000.", byDefault: _ =>
+            64
+        );
+        var seconds = verb.Option<int>("--seconds", "Length of the measured part.", byDefault: _ => 10);
+        mode.AcceptOnlyFromAmong("write", "read");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var load = new ObjectBenchLoad(

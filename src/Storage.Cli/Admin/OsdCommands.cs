@@ -221,12 +221,8 @@ internal static class OsdCommands
         Func<AdminClient, OsdIdsRequest, CancellationToken, AsyncUnaryCall<OsdIdsReply>> call
     )
     {
-        var osds = new Argument<string[]>("OSD")
-        {
-            Description = "OSDs, as 3 or osd.3.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        var verb = new Verb(name, description, $"storage osd {name} 3", $"storage osd {name} osd.1 osd.2") { osds };
+        var verb = new Verb(name, description, $"storage osd {name} 3", $"storage osd {name} osd.1 osd.2");
+        var osds = verb.Argument<string[]>("OSD", "OSDs, as 3 or osd.3.", ArgumentArity.OneOrMore);
         if (name == "out")
         {
             verb.Add(Changes.Sure);
@@ -254,20 +250,17 @@ internal static class OsdCommands
 
     private static Verb Lost()
     {
-        Argument<string> osd = OsdArgument();
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Confirm: PGs stop waiting for this OSD's data, and what only it held is lost.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "lost",
             "Gives up the data of an OSD that never comes back.",
             "storage osd lost 3 --yes-i-really-mean-it"
-        )
-        {
-            osd,
-            sure,
-        }.Does(
+        );
+        var osd = verb.Takes(OsdArgument());
+        var sure = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Confirm: PGs stop waiting for this OSD's data, and what only it held is lost."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await run
@@ -283,18 +276,12 @@ internal static class OsdCommands
 
     public static Verb Reweight(string description, bool crush)
     {
-        Argument<string> osd = OsdArgument();
-        var weight = new Argument<string>("WEIGHT")
-        {
-            Description = crush ? "The weight, 0 or more." : "The share, 0 to 1.",
-        };
         string words = crush ? "crush reweight" : "osd reweight";
-        return new Verb("reweight", description, $"storage {words} 3 {(crush ? "1.819" : "0.8")}")
-        {
-            osd,
-            weight,
-            Changes.Sure,
-        }.Does(
+        var verb = new Verb("reweight", description, $"storage {words} 3 {(crush ? "1.819" : "0.8")}");
+        var osd = verb.Takes(OsdArgument());
+        var weight = verb.Argument<string>("WEIGHT", crush ? "The weight, 0 or more." : "The share, 0 to 1.");
+        verb.Add(Changes.Sure);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string change = $"{words} {run.Get(osd)} {run.Get(weight)}";
@@ -322,8 +309,9 @@ internal static class OsdCommands
         Func<AdminClient, OsdFlagRequest, CancellationToken, AsyncUnaryCall<ChangeReply>> call
     )
     {
-        var flag = new Argument<string>("FLAG") { Description = "The flag's name." };
-        return new Verb(name, description, $"storage osd {name} noout") { flag }.Does(
+        var verb = new Verb(name, description, $"storage osd {name} noout");
+        var flag = verb.Argument<string>("FLAG", "The flag's name.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await call(run.Admin, new OsdFlagRequest { Flag = run.Get(flag) }, cancellation)

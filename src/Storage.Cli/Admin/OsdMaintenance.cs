@@ -28,15 +28,13 @@ internal static class OsdMaintenance
 
     public static Verb Identify()
     {
-        var osd = new Argument<string>("OSD") { Description = "The OSD, as 3 or osd.3." };
-        return new Verb(
+        var verb = new Verb(
             "identify",
             "Names an OSD's disk, also a dead one. If the OSD runs, the disk's activity light blinks for a minute.",
             "storage osd identify 3"
-        )
-        {
-            osd,
-        }.Does(
+        );
+        var osd = verb.Argument<string>("OSD", "The OSD, as 3 or osd.3.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 OsdIdsReply reply = await run.Admin.OsdIdentifyAsync(
@@ -50,22 +48,16 @@ internal static class OsdMaintenance
 
     public static Verb Purge()
     {
-        var osd = new Argument<string>("OSD") { Description = "An OSD that is down, as 3 or osd.3." };
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Purge it although PGs may still need its data.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "purge",
             "Removes an OSD from the map and the CRUSH hierarchy for good.",
             "storage osd out 3",
             "storage osd safe-to-destroy 3",
             "storage osd purge 3"
-        )
-        {
-            osd,
-            sure,
-        }.Does(
+        );
+        var osd = verb.Argument<string>("OSD", "An OSD that is down, as 3 or osd.3.");
+        var sure = verb.Option<bool>("--yes-i-really-mean-it", "Purge it although PGs may still need its data.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await run
@@ -89,12 +81,9 @@ internal static class OsdMaintenance
         Func<AdminClient, OsdIdsRequest, CancellationToken, AsyncUnaryCall<OsdSafetyReply>> call
     )
     {
-        var osds = new Argument<string[]>("OSD")
-        {
-            Description = "OSDs, as 3 or osd.3.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return new Verb(name, description, $"storage osd {name} 3", $"storage osd {name} 3 4 --json") { osds }.Does(
+        var verb = new Verb(name, description, $"storage osd {name} 3", $"storage osd {name} 3 4 --json");
+        var osds = verb.Argument<string[]>("OSD", "OSDs, as 3 or osd.3.", ArgumentArity.OneOrMore);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new OsdIdsRequest();
@@ -161,19 +150,16 @@ internal static class OsdMaintenance
 
     private static Verb Move()
     {
-        var name = new Argument<string>("NAME") { Description = "A bucket, or an OSD as osd.3." };
-        Argument<string[]> location = LocationArgument();
-        return new Verb(
+        var verb = new Verb(
             "move",
             "Moves a bucket or OSD to another place; data moves accordingly.",
             "storage crush move node1 root=default rack=rack1",
             "storage crush move osd.3 root=default host=node2"
-        )
-        {
-            name,
-            location,
-            Changes.Sure,
-        }.Does(
+        );
+        var name = verb.Argument<string>("NAME", "A bucket, or an OSD as osd.3.");
+        var location = verb.Takes(LocationArgument());
+        verb.Add(Changes.Sure);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var move = new CrushMove { Name = run.Get(name) };
@@ -185,37 +171,25 @@ internal static class OsdMaintenance
 
     private static Verb Remove()
     {
-        var name = new Argument<string>("NAME")
-        {
-            Description = "An empty bucket, or an OSD as osd.3 (its data moves elsewhere).",
-        };
-        return new Verb("rm", "Removes an item from the CRUSH hierarchy.", "storage crush rm rack1")
-        {
-            name,
-            Changes.Sure,
-        }.Does(
+        var verb = new Verb("rm", "Removes an item from the CRUSH hierarchy.", "storage crush rm rack1");
+        var name = verb.Argument<string>("NAME", "An empty bucket, or an OSD as osd.3 (its data moves elsewhere).");
+        verb.Add(Changes.Sure);
+        return verb.Does(
             (run, cancellation) => EditAsync(run, new CrushEditRequest { RemoveItem = run.Get(name) }, cancellation)
         );
     }
 
     private static Verb SetClass()
     {
-        var name = new Argument<string>("CLASS") { Description = "hdd, ssd, nvme or any other name." };
-        var osds = new Argument<string[]>("OSD")
-        {
-            Description = "OSDs, as 3 or osd.3.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return new Verb(
+        var verb = new Verb(
             "set-device-class",
             "Gives OSDs a device class, for rules that take only some kind of device.",
             "storage crush set-device-class ssd 1 2 3"
-        )
-        {
-            name,
-            osds,
-            Changes.Sure,
-        }.Does(
+        );
+        var name = verb.Argument<string>("CLASS", "hdd, ssd, nvme or any other name.");
+        var osds = verb.Argument<string[]>("OSD", "OSDs, as 3 or osd.3.", ArgumentArity.OneOrMore);
+        verb.Add(Changes.Sure);
+        return verb.Does(
             (run, cancellation) =>
             {
                 if (run.Get(name).Length == 0)
@@ -234,16 +208,10 @@ internal static class OsdMaintenance
 
     private static Verb RemoveClass()
     {
-        var osds = new Argument<string[]>("OSD")
-        {
-            Description = "OSDs, as 3 or osd.3.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return new Verb("rm-device-class", "Takes OSDs' device class away.", "storage crush rm-device-class 1")
-        {
-            osds,
-            Changes.Sure,
-        }.Does(
+        var verb = new Verb("rm-device-class", "Takes OSDs' device class away.", "storage crush rm-device-class 1");
+        var osds = verb.Argument<string[]>("OSD", "OSDs, as 3 or osd.3.", ArgumentArity.OneOrMore);
+        verb.Add(Changes.Sure);
+        return verb.Does(
             (run, cancellation) =>
             {
                 var set = new CrushSetClass();
@@ -255,13 +223,14 @@ internal static class OsdMaintenance
 
     private static Verb Rename()
     {
-        var name = new Argument<string>("NAME") { Description = "A bucket." };
-        var next = new Argument<string>("NEW") { Description = "Its new name." };
-        return new Verb("rename-bucket", "Renames a bucket; no data moves.", "storage crush rename-bucket node1 alpha")
-        {
-            name,
-            next,
-        }.Does(
+        var verb = new Verb(
+            "rename-bucket",
+            "Renames a bucket; no data moves.",
+            "storage crush rename-bucket node1 alpha"
+        );
+        var name = verb.Argument<string>("NAME", "A bucket.");
+        var next = verb.Argument<string>("NEW", "Its new name.");
+        return verb.Does(
             (run, cancellation) =>
                 EditAsync(
                     run,

@@ -15,26 +15,24 @@ internal static class OsdPerf
 
     public static Verb Build()
     {
-        var osds = new Argument<string[]>("OSD")
-        {
-            Description = "OSDs, as 3 or osd.3; all that are up if none is named.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
-        var watch = new Option<bool>("--watch", "-w")
-        {
-            Description = "Live, of the last two seconds, in place of all since the OSDs' start.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "perf",
             "How long clients' operations and disk commits take on each OSD, and its read cache; more with --json.",
             "storage osd perf",
             "storage osd perf osd.3 --json"
-        )
-        {
-            osds,
-            watch,
-        }.Does(
+        );
+        var osds = verb.Argument<string[]>(
+            "OSD",
+            "OSDs, as 3 or osd.3; all that are up if none is named.",
+            ArgumentArity.ZeroOrMore,
+            byDefault: _ => []
+        );
+        var watch = verb.Option<bool>(
+            "--watch",
+            "Live, of the last two seconds, in place of all since the OSDs' start.",
+            alias: "-w"
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (run.Json && run.Get(watch))

@@ -39,25 +39,17 @@ internal static class PgCommands
     private static Verb List(string name)
     {
         bool dump = name == "dump";
-        var pool = new Option<string?>("--pool") { Description = "Only PGs of this pool." };
-        var osd = new Option<string?>("--osd")
-        {
-            Description = "Only PGs that have this OSD in their acting or up set.",
-        };
-        var primary = new Option<string?>("--primary") { Description = "Only PGs whose primary is this OSD." };
-        var state = new Option<string?>("--state") { Description = "Only PGs in this state, as in degraded." };
-        return new Verb(
+        var verb = new Verb(
             name,
             dump ? "All placement groups with every figure." : "Placement groups by pool, OSD or state.",
             $"storage pg {name}",
             $"storage pg {name} --pool volumes --state degraded"
-        )
-        {
-            pool,
-            osd,
-            primary,
-            state,
-        }.Does(
+        );
+        var pool = verb.Option<string?>("--pool", "Only PGs of this pool.");
+        var osd = verb.Option<string?>("--osd", "Only PGs that have this OSD in their acting or up set.");
+        var primary = verb.Option<string?>("--primary", "Only PGs whose primary is this OSD.");
+        var state = verb.Option<string?>("--state", "Only PGs in this state, as in degraded.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PgListRequest { Pool = run.Get(pool) ?? "", State = run.Get(state) ?? "" };
@@ -165,8 +157,9 @@ internal static class PgCommands
 
     private static Verb Query()
     {
-        var id = new Argument<string>("PG") { Description = "The PG, as in 2.1f." };
-        return new Verb("query", "Everything about one placement group, as JSON.", "storage pg query 1.a") { id }.Does(
+        var verb = new Verb("query", "Everything about one placement group, as JSON.", "storage pg query 1.a");
+        var id = verb.Argument<string>("PG", "The PG, as in 2.1f.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 PgQueryReply reply = await run

@@ -30,65 +30,49 @@ internal static class PoolCommands
 
     private static Verb Create()
     {
-        var name = new Argument<string>("POOL") { Description = "The new pool's name." };
-        var redundancy = new Option<string?>("--redundancy")
-        {
-            Description = "A number of copies, or an erasure code as data+parity shards, such as 4+2; default 3.",
-        };
-        var tiers = new Option<string[]>("--tier")
-        {
-            Description = "A tier, as a device class with copies or a code, such as hdd:4+2. Repeat it, fastest first.",
-            HelpName = "CLASS:REDUNDANCY",
-        };
-        var size = new Option<uint>("--size") { Description = "Copies of each object: the same as --redundancy N." };
-        var minSize = new Option<uint>("--min-size")
-        {
-            Description =
-                "Copies or shards that a write needs; default: half of the copies or more, or data shards + 1.",
-        };
-        var pgs = new Option<uint>("--pg-num")
-        {
-            Description =
-                "Placement groups, a power of two; default 32, and more once it is used (pg_autoscale_mode on).",
-        };
-        var rule = new Option<string?>("--rule") { Description = "A CRUSH rule, by name." };
-        var domain = new Option<string?>("--failure-domain")
-        {
-            Description =
-                "The pool survives the loss of one of these: osd, host, rack, … Default: host, if there are enough.",
-        };
-        var deviceClass = new Option<string?>("--device-class") { Description = "Only OSDs of this class." };
-        var application = new Option<string?>("--application")
-        {
-            Description = "What it is for: block (volumes; the default with an erasure code), object (buckets), …",
-        };
-        var lenient = new Option<bool>("--if-not-exists") { Description = "An existing pool of that name is success." };
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Create it also if there are fewer places than copies or shards.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Creates a pool.",
             "storage pool create vms --size 3 --pg-num 64 --application block",
             "storage pool create cold --redundancy 4+2",
             "storage pool create vms --tier nvme:3 --tier hdd:4+2",
             "storage pool create scratch --size 2 --min-size 1 --failure-domain osd"
-        )
-        {
-            name,
-            redundancy,
-            tiers,
-            size,
-            minSize,
-            pgs,
-            rule,
-            domain,
-            deviceClass,
-            application,
-            lenient,
-            sure,
-        }.Does(
+        );
+        var name = verb.Argument<string>("POOL", "The new pool's name.");
+        var redundancy = verb.Option<string?>(
+            "--redundancy",
+            "A number of copies, or an erasure code as data+parity shards, such as 4+2; default 3."
+        );
+        var tiers = verb.Option<string[]>(
+            "--tier",
+            "A tier, as a device class with copies or a code, such as hdd:4+2. Repeat it, fastest first.",
+            "CLASS:REDUNDANCY"
+        );
+        var size = verb.Option<uint>("--size", "Copies of each object: the same as --redundancy N.");
+        var minSize = verb.Option<uint>(
+            "--min-size",
+            "Copies or shards that a write needs; default: half of the copies or more, or data shards + 1."
+        );
+        var pgs = verb.Option<uint>(
+            "--pg-num",
+            "Placement groups, a power of two; default 32, and more once it is used (pg_autoscale_mode on)."
+        );
+        var rule = verb.Option<string?>("--rule", "A CRUSH rule, by name.");
+        var domain = verb.Option<string?>(
+            "--failure-domain",
+            "The pool survives the loss of one of these: osd, host, rack, … Default: host, if there are enough."
+        );
+        var deviceClass = verb.Option<string?>("--device-class", "Only OSDs of this class.");
+        var application = verb.Option<string?>(
+            "--application",
+            "What it is for: block (volumes; the default with an erasure code), object (buckets), …"
+        );
+        var lenient = verb.Option<bool>("--if-not-exists", "An existing pool of that name is success.");
+        var sure = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Create it also if there are fewer places than copies or shards."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 foreach (Option<uint> number in (Option<uint>[])[size, minSize, pgs])
@@ -222,16 +206,14 @@ internal static class PoolCommands
 
     private static Verb Get()
     {
-        var name = new Argument<string>("POOL") { Description = "The pool." };
-        return new Verb(
+        var verb = new Verb(
             "get",
             "One pool's settings, and which failures it survives.",
             "storage pool get cold",
             "storage pool get cold --json"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Argument<string>("POOL", "The pool.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 PoolListReply reply = await run.Admin.PoolListAsync(
@@ -343,25 +325,18 @@ internal static class PoolCommands
 
     private static Verb Remove()
     {
-        var name = new Argument<string>("POOL") { Description = "The pool." };
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Confirm: all data in the pool is removed.",
-        };
-        var now = new Option<bool>("--now") { Description = "Free its space at once: it cannot be restored." };
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Moves a pool with all of its data to the trash.",
             "storage pool rm scratch --yes-i-really-mean-it",
             "storage pool rm scratch --now --yes-i-really-mean-it"
-        )
-        {
-            name,
-            now,
-            WaiverOptions.SkipUnreadable,
-            WaiverOptions.AbandonDependents,
-            sure,
-        }.Does(
+        );
+        var name = verb.Argument<string>("POOL", "The pool.");
+        var now = verb.Option<bool>("--now", "Free its space at once: it cannot be restored.");
+        verb.Add(WaiverOptions.SkipUnreadable);
+        verb.Add(WaiverOptions.AbandonDependents);
+        var sure = verb.Option<bool>("--yes-i-really-mean-it", "Confirm: all data in the pool is removed.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 Services.Waiver waiver = WaiverOptions.Of(run);
@@ -428,40 +403,32 @@ internal static class PoolCommands
 
     private static Verb Set()
     {
-        var name = new Argument<string>("POOL") { Description = "The pool, or one of its tiers as POOL:TIER." };
-        var key = new Argument<string>("KEY")
-        {
-            Description =
-                "redundancy, size, min_size, pg_num, pg_autoscale_mode, target_size_ratio, compression, "
-                + "compression_required_ratio, compression_level, rule, failure_domain, device_class, quota_bytes, "
-                + "quota_objects, application or name.",
-        };
-        var value = new Argument<string>("VALUE")
-        {
-            Description = "The new value. A redundancy is copies or a code, to which the pool is converted, or pause.",
-        };
-        Option<bool> wait = TierCommands.WaitOption("the conversion to another redundancy");
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description =
-                "Confirm what may cost data or stop I/O: size or min_size 1, copies without a place, another name "
-                + "for a pool in use.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "set",
             "Changes one setting of a pool.",
             "storage pool set vms size 3",
             "storage pool set vms redundancy 4+2 --wait",
             "storage pool set vms quota_bytes 1TiB",
             "storage pool set vms compression lz4"
-        )
-        {
-            name,
-            key,
-            value,
-            wait,
-            sure,
-        }.Does(
+        );
+        var name = verb.Argument<string>("POOL", "The pool, or one of its tiers as POOL:TIER.");
+        var key = verb.Argument<string>(
+            "KEY",
+            "redundancy, size, min_size, pg_num, pg_autoscale_mode, target_size_ratio, compression, "
+                + "compression_required_ratio, compression_level, rule, failure_domain, device_class, quota_bytes, "
+                + "quota_objects, application or name."
+        );
+        var value = verb.Argument<string>(
+            "VALUE",
+            "The new value. A redundancy is copies or a code, to which the pool is converted, or pause."
+        );
+        var wait = verb.Takes(TierCommands.WaitOption("the conversion to another redundancy"));
+        var sure = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Confirm what may cost data or stop I/O: size or min_size 1, copies without a place, another name "
+                + "for a pool in use."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (run.Get(wait) && (run.Get(key) != "redundancy" || run.Get(value) == "pause"))

@@ -48,18 +48,15 @@ internal static class PoolTrashCommands
 
     private static Verb Restore()
     {
-        Argument<string> name = Name();
-        var target = new Option<string?>("--as") { Description = "Another name for it, if its own is taken." };
-        return new Verb(
+        var verb = new Verb(
             "restore",
             "Brings a removed pool back.",
             "storage pool trash restore vms",
             "storage pool trash restore vms --as vms-old"
-        )
-        {
-            name,
-            target,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        var target = verb.Option<string?>("--as", "Another name for it, if its own is taken.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PoolTrashRestoreRequest { Pool = run.Get(name), NewName = run.Get(target) ?? "" };
@@ -71,11 +68,13 @@ internal static class PoolTrashCommands
 
     private static Verb Purge()
     {
-        Argument<string> name = Name();
-        return new Verb("purge", "Destroys a removed pool's data, and frees its space.", "storage pool trash purge vms")
-        {
-            name,
-        }.Does(
+        var verb = new Verb(
+            "purge",
+            "Destroys a removed pool's data, and frees its space.",
+            "storage pool trash purge vms"
+        );
+        var name = verb.Takes(Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PoolTrashPurgeRequest { Pool = run.Get(name) };

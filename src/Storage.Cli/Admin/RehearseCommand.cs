@@ -16,23 +16,7 @@ internal static class RehearseCommand
 
     public static Command Build()
     {
-        var words = new Argument<string[]>("CHANGE")
-        {
-            Description =
-                "lose, stop or drain with an OSD, host, rack or site; upgrade; or the words of a command of osd, "
-                + "crush, pool or balancer that moves data. A semicolon joins changes.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        var simulate = new Option<bool>("--simulate")
-        {
-            Description = "Also run the real daemons' code on some affected PGs, under further random faults.",
-        };
-        var runs = new Option<int?>("--runs")
-        {
-            Description = $"Simulated runs, 1 to {MostRuns}; default {UsualRuns}, or 1 with --seed.",
-        };
-        var seed = new Option<ulong?>("--seed") { Description = "The seed of the first simulated run; default 1." };
-        return new Verb(
+        var verb = new Verb(
             "rehearse",
             "Says what a change or a failure would do: what is lost or waits, how much moves, and how full OSDs get. "
                 + "Nothing changes.",
@@ -42,13 +26,23 @@ internal static class RehearseCommand
             "storage rehearse \"crush import map.txt\"",
             "storage rehearse \"pool set vms redundancy 4+2\"",
             "storage rehearse upgrade"
-        )
-        {
-            words,
-            simulate,
-            runs,
-            seed,
-        }.Does(
+        );
+        var words = verb.Argument<string[]>(
+            "CHANGE",
+            "lose, stop or drain with an OSD, host, rack or site; upgrade; or the words of a command of osd, "
+                + "crush, pool or balancer that moves data. A semicolon joins changes.",
+            ArgumentArity.OneOrMore
+        );
+        var simulate = verb.Option<bool>(
+            "--simulate",
+            "Also run the real daemons' code on some affected PGs, under further random faults."
+        );
+        var runs = verb.Option<int?>(
+            "--runs",
+            $"Simulated runs, 1 to {MostRuns}; default {UsualRuns}, or 1 with --seed."
+        );
+        var seed = verb.Option<ulong?>("--seed", "The seed of the first simulated run; default 1.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 int count = run.Get(runs) ?? (run.Has(seed) ? 1 : UsualRuns);

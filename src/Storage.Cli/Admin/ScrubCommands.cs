@@ -12,8 +12,9 @@ internal static class ScrubCommands
     /// <summary><c>pg scrub</c>, <c>pg deep-scrub</c>.</summary>
     public static Verb OfGroup(ScrubKind kind)
     {
-        Argument<string[]> targets = TargetsArgument();
-        return new Verb(NameOf(kind), $"{What(kind)} of placement groups now.", ExamplesOf(kind)) { targets }.Does(
+        var verb = new Verb(NameOf(kind), $"{What(kind)} of placement groups now.", ExamplesOf(kind));
+        var targets = verb.Takes(TargetsArgument());
+        return verb.Does(
             (run, cancellation) => OrderAsync(run, run.Get(targets), new PgScrubRequest { Kind = kind }, cancellation)
         );
     }
@@ -21,22 +22,18 @@ internal static class ScrubCommands
     /// <summary><c>pg repair</c>.</summary>
     public static Verb Repair()
     {
-        Argument<string[]> targets = TargetsArgument();
-        var trust = new Option<string?>("--trust")
-        {
-            Description =
-                "An OSD whose copies are right where neither checksums, the log nor a majority tell; for one PG only.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "repair",
             "Deep-scrubs placement groups and replaces every copy that is certainly bad; objects that should not "
                 + "exist are removed.",
             [.. ExamplesOf(ScrubKind.Repair), "storage pg repair 2.1f --trust osd.3"]
-        )
-        {
-            targets,
-            trust,
-        }.Does(
+        );
+        var targets = verb.Takes(TargetsArgument());
+        var trust = verb.Option<string?>(
+            "--trust",
+            "An OSD whose copies are right where neither checksums, the log nor a majority tell; for one PG only."
+        );
+        return verb.Does(
             (run, cancellation) =>
             {
                 var request = new PgScrubRequest { Kind = ScrubKind.Repair };
@@ -53,20 +50,14 @@ internal static class ScrubCommands
     /// <summary><c>osd scrub</c>, <c>osd deep-scrub</c>, <c>osd repair</c>.</summary>
     public static Verb OfOsd(ScrubKind kind)
     {
-        var osds = new Argument<string[]>("OSD")
-        {
-            Description = "OSDs, as 3 or osd.3, or all.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return new Verb(
+        var verb = new Verb(
             NameOf(kind),
             $"{What(kind)} of all placement groups whose primary the OSD is.",
             $"storage osd {NameOf(kind)} 3",
             $"storage osd {NameOf(kind)} all"
-        )
-        {
-            osds,
-        }.Does(
+        );
+        var osds = verb.Argument<string[]>("OSD", "OSDs, as 3 or osd.3, or all.", ArgumentArity.OneOrMore);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PgScrubRequest { Kind = kind };
@@ -91,15 +82,13 @@ internal static class ScrubCommands
     /// <summary><c>pool scrub</c>, <c>pool deep-scrub</c>.</summary>
     public static Verb OfPool(ScrubKind kind)
     {
-        var pool = new Argument<string>("POOL") { Description = "The pool's name." };
-        return new Verb(
+        var verb = new Verb(
             NameOf(kind),
             $"{What(kind)} of all placement groups of a pool.",
             $"storage pool {NameOf(kind)} volumes"
-        )
-        {
-            pool,
-        }.Does(
+        );
+        var pool = verb.Argument<string>("POOL", "The pool's name.");
+        return verb.Does(
             async (run, cancellation) =>
                 Print(
                     run,
@@ -117,15 +106,13 @@ internal static class ScrubCommands
     /// <summary><c>pg list-inconsistent</c>.</summary>
     public static Verb ListInconsistent()
     {
-        var id = new Argument<string>("PG") { Description = "The PG, as in 2.1f." };
-        return new Verb(
+        var verb = new Verb(
             "list-inconsistent",
             "The objects that scrub found wrong: whose copies, and what about them. As JSON.",
             "storage pg list-inconsistent 2.1f"
-        )
-        {
-            id,
-        }.Does(
+        );
+        var id = verb.Argument<string>("PG", "The PG, as in 2.1f.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 PgQueryReply reply = await run
@@ -142,28 +129,23 @@ internal static class ScrubCommands
     /// <summary><c>pg mark-unfound-lost</c>.</summary>
     public static Verb MarkUnfoundLost()
     {
-        var id = new Argument<string>("PG") { Description = "The PG, as in 2.1f." };
-        var mode = new Argument<string>("MODE")
-        {
-            Description =
-                "For objects of which no block is left. revert: back to an older version, if there is one; "
-                + "delete: they are gone.",
-        };
-        mode.AcceptOnlyFromAmong("revert", "delete");
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Confirm: the newest versions of these objects are given up for good.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "mark-unfound-lost",
             "Gives up objects whose newest version no OSD has any more.",
             "storage pg mark-unfound-lost 2.1f revert --yes-i-really-mean-it"
-        )
-        {
-            id,
-            mode,
-            sure,
-        }.Does(
+        );
+        var id = verb.Argument<string>("PG", "The PG, as in 2.1f.");
+        var mode = verb.Argument<string>(
+            "MODE",
+            "For objects of which no block is left. revert: back to an older version, if there is one; "
+                + "delete: they are gone."
+        );
+        var sure = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Confirm: the newest versions of these objects are given up for good."
+        );
+        mode.AcceptOnlyFromAmong("revert", "delete");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PgMarkUnfoundLostRequest
@@ -184,19 +166,13 @@ internal static class ScrubCommands
     /// <summary><c>osd clear-errors</c>.</summary>
     public static Verb ClearErrors()
     {
-        var osds = new Argument<string[]>("OSD")
-        {
-            Description = "OSDs, as 3 or osd.3.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return new Verb(
+        var verb = new Verb(
             "clear-errors",
             "Counts an OSD's read errors and repairs from now on, as after its disk was seen to.",
             "storage osd clear-errors 3"
-        )
-        {
-            osds,
-        }.Does(
+        );
+        var osds = verb.Argument<string[]>("OSD", "OSDs, as 3 or osd.3.", ArgumentArity.OneOrMore);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new OsdIdsRequest();

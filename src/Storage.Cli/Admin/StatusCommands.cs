@@ -19,17 +19,14 @@ internal static class StatusCommands
 
     public static Command Status()
     {
-        var watch = new Option<bool>("--watch", "-w") { Description = "Print again every second until interrupted." };
         var verb = new Verb(
             "status",
             "The cluster at a glance: health, daemons, data and traffic.",
             "storage status",
             "storage status --watch",
             "storage status --json | jq .health"
-        )
-        {
-            watch,
-        };
+        );
+        var watch = verb.Option<bool>("--watch", "Print again every second until interrupted.", alias: "-w");
         return verb.Does(
             async (run, cancellation) =>
             {
@@ -82,20 +79,17 @@ internal static class StatusCommands
 
     public static Command Health()
     {
-        var detail = new Option<bool>("--detail") { Description = "List each affected daemon, PG or pool." };
         var verb = new Verb(
             "health",
             "What is wrong, who suffers, and what to do. Exit code 0 unless the cluster cannot be asked.",
             "storage health",
             "storage health --detail"
-        )
-        {
-            detail,
-            CrashCommand.Build(),
-            MuteCommands.Mute(),
-            MuteCommands.Unmute(),
-            HealthHelpCommand.Build(),
-        };
+        );
+        var detail = verb.Option<bool>("--detail", "List each affected daemon, PG or pool.");
+        verb.Add(CrashCommand.Build());
+        verb.Add(MuteCommands.Mute());
+        verb.Add(MuteCommands.Unmute());
+        verb.Add(HealthHelpCommand.Build());
         return verb.Does(
             async (run, cancellation) =>
             {

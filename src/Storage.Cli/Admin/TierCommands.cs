@@ -84,44 +84,31 @@ internal static class TierCommands
 
     private static Verb Add()
     {
-        Argument<string> pool = Pool();
-        var tier = new Argument<string>("CLASS:REDUNDANCY")
-        {
-            Description = "A device class (or any) with copies or a code, such as nvme:3 or hdd:4+2.",
-        };
-        var above = new Option<string?>("--above")
-        {
-            Description = "The new tier is faster than this one. Default: nvme, ssd, hdd, and copies above a code.",
-            HelpName = "TIER",
-        };
-        var below = new Option<string?>("--below")
-        {
-            Description = "The new tier is slower than this one.",
-            HelpName = "TIER",
-        };
-        var pgs = new Option<uint>("--pg-num") { Description = "Placement groups; default 32, and more as it fills." };
-        var domain = new Option<string?>("--failure-domain") { Description = "Default: that of the pool." };
-        var rule = new Option<string?>("--rule") { Description = "A CRUSH rule of that class, by name." };
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Add it also if it has one copy, or fewer places than copies or shards.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "add",
             "Adds a tier to a pool, which may have data.",
             "storage pool tier add vms nvme:3",
             "storage pool tier add vms archive:8+3 --below hdd"
-        )
-        {
-            pool,
-            tier,
-            above,
-            below,
-            pgs,
-            domain,
-            rule,
-            sure,
-        }.Does(
+        );
+        var pool = verb.Takes(Pool());
+        var tier = verb.Argument<string>(
+            "CLASS:REDUNDANCY",
+            "A device class (or any) with copies or a code, such as nvme:3 or hdd:4+2."
+        );
+        var above = verb.Option<string?>(
+            "--above",
+            "The new tier is faster than this one. Default: nvme, ssd, hdd, and copies above a code.",
+            "TIER"
+        );
+        var below = verb.Option<string?>("--below", "The new tier is slower than this one.", "TIER");
+        var pgs = verb.Option<uint>("--pg-num", "Placement groups; default 32, and more as it fills.");
+        var domain = verb.Option<string?>("--failure-domain", "Default: that of the pool.");
+        var rule = verb.Option<string?>("--rule", "A CRUSH rule of that class, by name.");
+        var sure = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Add it also if it has one copy, or fewer places than copies or shards."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PoolTierAddRequest
@@ -145,8 +132,9 @@ internal static class TierCommands
 
     private static Verb List()
     {
-        Argument<string> pool = Pool();
-        return new Verb("ls", "A pool's tiers, fastest first.", "storage pool tier ls vms") { pool }.Does(
+        var verb = new Verb("ls", "A pool's tiers, fastest first.", "storage pool tier ls vms");
+        var pool = verb.Takes(Pool());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PoolHeatRequest { Pool = run.Get(pool) };
@@ -158,24 +146,18 @@ internal static class TierCommands
 
     private static Verb Drain()
     {
-        Argument<string> pool = Pool();
-        Argument<string> tier = Tier();
-        Option<bool> wait = WaitOption("the drain");
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Drain it also if the other tiers seem to have too little room.",
-        };
         var verb = new Verb(
             "drain",
             "Moves all objects of a tier to the others, and then removes the tier.",
             "storage pool tier drain vms nvme --wait"
-        )
-        {
-            pool,
-            tier,
-            wait,
-            sure,
-        };
+        );
+        var pool = verb.Takes(Pool());
+        var tier = verb.Takes(Tier());
+        var wait = verb.Takes(WaitOption("the drain"));
+        var sure = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Drain it also if the other tiers seem to have too little room."
+        );
         return verb.Does(
             async (run, cancellation) =>
             {
@@ -198,13 +180,10 @@ internal static class TierCommands
 
     private static Verb Cancel()
     {
-        Argument<string> pool = Pool();
-        Argument<string> tier = Tier();
-        return new Verb("cancel", "Ends the drain of a tier, which stays.", "storage pool tier cancel vms nvme")
-        {
-            pool,
-            tier,
-        }.Does(
+        var verb = new Verb("cancel", "Ends the drain of a tier, which stays.", "storage pool tier cancel vms nvme");
+        var pool = verb.Takes(Pool());
+        var tier = verb.Takes(Tier());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PoolTierDrainRequest
@@ -221,8 +200,9 @@ internal static class TierCommands
 
     private static Verb Pause(string name, string description)
     {
-        Argument<string> pool = Pool();
-        return new Verb(name, description, $"storage pool tier {name} vms") { pool }.Does(
+        var verb = new Verb(name, description, $"storage pool tier {name} vms");
+        var pool = verb.Takes(Pool());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new PoolTierPauseRequest { Pool = run.Get(pool), Paused = name == "pause" };

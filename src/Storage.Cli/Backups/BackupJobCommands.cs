@@ -15,28 +15,19 @@ internal static class BackupJobCommands
     /// <summary><c>volume backup create</c>.</summary>
     public static Verb Create()
     {
-        var names = new Argument<string[]>("VOLUME")
-        {
-            Description =
-                "Volumes: NAME, or POOL/NAME for another pool than 'volumes'. VOLUME@SNAPSHOT backs that one up.",
-            DefaultValueFactory = _ => [],
-        };
-        var all = new Option<string?>("--all")
-        {
-            Description = "All volumes of a pool, or of a POOL/NAMESPACE.",
-            HelpName = "POOL",
-        };
         var verb = new Verb(
             "create",
             "Backs volumes up, while guests go on. If it is interrupted, repeat it: it sends only what is missing.",
             "storage volume backup create vm1 --bucket backups",
             "storage volume backup create --all volumes --keep-daily 7 --keep-weekly 5"
-        )
-        {
-            names,
-            all,
-            JobCalls.Detach,
-        };
+        );
+        var names = verb.Argument<string[]>(
+            "VOLUME",
+            "Volumes: NAME, or POOL/NAME for another pool than 'volumes'. VOLUME@SNAPSHOT backs that one up.",
+            byDefault: _ => []
+        );
+        var all = verb.Option<string?>("--all", "All volumes of a pool, or of a POOL/NAMESPACE.", "POOL");
+        verb.Add(JobCalls.Detach);
         return verb.WithBucket()
             .WithRetention()
             .WithFreeze()

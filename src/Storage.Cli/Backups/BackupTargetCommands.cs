@@ -60,28 +60,23 @@ internal static class BackupTargetCommands
 
     private static Verb Add()
     {
-        Argument<string> name = Name();
-        var url = new Argument<string>("BUCKET") { Description = "The bucket, or a part of it: BUCKET/PREFIX." };
-        Option<string?> credentials = OtherStore.Credentials();
-        Option<string> region = OtherStore.Region();
-        return new Verb(
+        var verb = new Verb(
             "add",
             "Tries a bucket out, and stores it with its keys.",
             "storage volume backup target add offsite backups --endpoint https://s3.example.org --allow volumes/shop"
-        )
-        {
-            name,
-            url,
-            s_endpoint,
-            credentials,
-            region,
-            OtherStore.CaFile,
-            s_keyFile,
-            s_allow,
-            s_readOnly,
-            s_createBucket,
-            s_replace,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        var url = verb.Argument<string>("BUCKET", "The bucket, or a part of it: BUCKET/PREFIX.");
+        verb.Add(s_endpoint);
+        var credentials = verb.Takes(OtherStore.Credentials());
+        var region = verb.Takes(OtherStore.Region());
+        verb.Add(OtherStore.CaFile);
+        verb.Add(s_keyFile);
+        verb.Add(s_allow);
+        verb.Add(s_readOnly);
+        verb.Add(s_createBucket);
+        verb.Add(s_replace);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var profile = new AwsProfile(run.Get(credentials));
@@ -143,16 +138,14 @@ internal static class BackupTargetCommands
 
     private static Verb Remove()
     {
-        Argument<string> name = Name();
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Forgets a target, its keys and its passphrase. The backups stay in the bucket.",
             "storage volume backup target rm offsite"
-        )
-        {
-            name,
-            WaiverOptions.SkipUnreadable,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        verb.Add(WaiverOptions.SkipUnreadable);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveBackupTargetRequest

@@ -14,42 +14,32 @@ internal static class RestoreCommands
     /// <summary><c>volume restore</c>.</summary>
     public static Verb OfVolume()
     {
-        Argument<string> backup = new("VOLUME[@TIME]")
-        {
-            Description =
-                "The volume's newest backup, or the newest one not after a time (UTC unless it says otherwise).",
-        };
-        Argument<string> name = new("NEW")
-        {
-            Description =
-                "The volume to make; NAME, or POOL/NAME for another pool than 'volumes'. With --in-place, the volume "
-                + "to write over, if it has another name than the backup.",
-            DefaultValueFactory = _ => "",
-        };
-        Option<bool> inPlace = InPlace();
-        Option<string> serial = VolumeSetCommand.Serial();
-        var identifiers = new Option<string?>("--identifiers")
-        {
-            Description =
-                "Whether the volume gets the original's UUID, serial number and WWN. By default it does under the "
-                + "original's name, unless the original still exists outside the trash.",
-            HelpName = "keep|new|UUID",
-        };
         var verb = new Verb(
             "restore",
             "Makes a volume of a backup, or writes a backup over its volume. Nobody can open it before it is whole.",
             "storage volume restore vm1 vm1-new",
             "storage volume restore vm1@2026-12-24 vm1-old",
             "storage volume restore vm1@2026-12-24 --in-place"
-        )
-        {
-            backup,
-            name,
-            inPlace,
-            serial,
-            identifiers,
-            JobCalls.Detach,
-        };
+        );
+        var backup = verb.Argument<string>(
+            "VOLUME[@TIME]",
+            "The volume's newest backup, or the newest one not after a time (UTC unless it says otherwise)."
+        );
+        var name = verb.Argument<string>(
+            "NEW",
+            "The volume to make; NAME, or POOL/NAME for another pool than 'volumes'. With --in-place, the volume "
+                + "to write over, if it has another name than the backup.",
+            byDefault: _ => ""
+        );
+        var inPlace = verb.Takes(InPlace());
+        var serial = verb.Takes(VolumeSetCommand.Serial());
+        var identifiers = verb.Option<string?>(
+            "--identifiers",
+            "Whether the volume gets the original's UUID, serial number and WWN. By default it does under the "
+                + "original's name, unless the original still exists outside the trash.",
+            "keep|new|UUID"
+        );
+        verb.Add(JobCalls.Detach);
         return verb.WithBucket()
             .Does(
                 (run, cancellation) =>
@@ -76,23 +66,18 @@ internal static class RestoreCommands
     /// <summary><c>volume group restore</c>.</summary>
     public static Verb OfGroup()
     {
-        Argument<string> backup = new("GROUP[@TIME]")
-        {
-            Description =
-                "The group's newest backup, or the newest one not after a time (UTC unless it says otherwise).",
-        };
-        Option<bool> inPlace = InPlace();
-        inPlace.Required = true;
         var verb = new Verb(
             "restore",
             "Writes one backup of a group over all of its volumes. None can be opened before all are whole.",
             "storage volume group restore db --in-place --bucket backups"
-        )
-        {
-            backup,
-            inPlace,
-            JobCalls.Detach,
-        };
+        );
+        var backup = verb.Argument<string>(
+            "GROUP[@TIME]",
+            "The group's newest backup, or the newest one not after a time (UTC unless it says otherwise)."
+        );
+        var inPlace = verb.Takes(InPlace());
+        verb.Add(JobCalls.Detach);
+        inPlace.Required = true;
         return verb.WithBucket()
             .Does(
                 (run, cancellation) =>

@@ -24,17 +24,14 @@ internal static class VolumeBackupCommands
 
     private static Verb List()
     {
-        var volume = new Argument<string?>("VOLUME")
-        {
-            Description = "Only this volume's.",
-            DefaultValueFactory = _ => null,
-        };
-        return new Verb("ls", "The backups in a bucket.", "storage volume backup ls", "storage volume backup ls vm1")
-        {
-            volume,
-        }
-            .WithBucket()
-            .Does(RunAsync);
+        var verb = new Verb(
+            "ls",
+            "The backups in a bucket.",
+            "storage volume backup ls",
+            "storage volume backup ls vm1"
+        );
+        var volume = verb.Argument<string?>("VOLUME", "Only this volume's.", byDefault: _ => null);
+        return verb.WithBucket().Does(RunAsync);
 
         async Task<int> RunAsync(Invocation run, CancellationToken cancellation)
         {
@@ -93,22 +90,18 @@ internal static class VolumeBackupCommands
 
     private static Verb Verify()
     {
-        var names = new Argument<string[]>("BACKUP")
-        {
-            Description = "VOLUME for its newest backup, or VOLUME@TIME; all backups without.",
-            DefaultValueFactory = _ => [],
-        };
-        return new Verb(
+        var verb = new Verb(
             "verify",
             "Reads backups back and compares their content with what it was.",
             "storage volume backup verify",
             "storage volume backup verify vm1"
-        )
-        {
-            names,
-        }
-            .WithBucket()
-            .Does(RunAsync);
+        );
+        var names = verb.Argument<string[]>(
+            "BACKUP",
+            "VOLUME for its newest backup, or VOLUME@TIME; all backups without.",
+            byDefault: _ => []
+        );
+        return verb.WithBucket().Does(RunAsync);
 
         async Task<int> RunAsync(Invocation run, CancellationToken cancellation)
         {
@@ -150,21 +143,17 @@ internal static class VolumeBackupCommands
 
     private static Verb Remove()
     {
-        var names = new Argument<string[]>("VOLUME@TIME")
-        {
-            Description = "Backups, as 'volume backup ls' shows them.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes backups, and frees what only they need.",
             "storage volume backup rm vm1@2026-12-24T20:50:00Z"
-        )
-        {
-            names,
-        }
-            .WithBucket()
-            .Does(RunAsync);
+        );
+        var names = verb.Argument<string[]>(
+            "VOLUME@TIME",
+            "Backups, as 'volume backup ls' shows them.",
+            ArgumentArity.OneOrMore
+        );
+        return verb.WithBucket().Does(RunAsync);
 
         Task RunAsync(Invocation run, CancellationToken cancellation)
         {

@@ -13,24 +13,20 @@ internal static class VolumeTransferCommands
 
     public static Verb Export()
     {
-        var name = new Argument<string>("VOLUME") { Description = "The volume, or VOLUME@SNAPSHOT." };
-        Argument<string> file = File("Where to; '-' for the standard output.");
-        var noFollow = new Option<bool>("--no-follow")
-        {
-            Description = "Refuse the old name of a volume that was moved to another pool.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "export",
             "Writes all bytes of a volume to a file, a pipe or a disk: a raw image. A file is replaced only when "
                 + "the export is whole.",
             "storage volume export vm1@monday vm1.img",
             "storage volume export vm1@monday | zstd > vm1.img.zst"
-        )
-        {
-            name,
-            file,
-            noFollow,
-        }.Does(
+        );
+        var name = verb.Argument<string>("VOLUME", "The volume, or VOLUME@SNAPSHOT.");
+        var file = verb.Takes(File("Where to; '-' for the standard output."));
+        var noFollow = verb.Option<bool>(
+            "--no-follow",
+            "Refuse the old name of a volume that was moved to another pool."
+        );
+        return verb.Does(
             (run, cancellation) =>
                 WriteAsync(
                     run,
@@ -53,49 +49,41 @@ internal static class VolumeTransferCommands
 
     public static Verb Import()
     {
-        var file = new Argument<string>("FILE") { Description = "The image, or a disk; '-' for the standard input." };
-        Argument<string> name = VolumeOutput.Name();
-        var size = new Option<string?>("--size", "-s")
-        {
-            Description = "Bytes of the image as it comes from a pipe: less is an error then.",
-        };
-        var format = new Option<string?>("--format")
-        {
-            Description = "The image's format; by default its content tells. 'raw' takes the bytes as they are.",
-        };
-        format.AcceptOnlyFromAmong([.. ImageImport.Formats]);
-        var largest = new Option<string?>("--max-unpacked")
-        {
-            Description = "Refuse an image that is larger than this when it is unpacked or converted. Default: 1PiB.",
-        };
-        var target = new Option<string?>("--target")
-        {
-            Description = "FILE is a raw image in the bucket of this backup target.",
-            HelpName = "NAME",
-        };
-        var sha256 = new Option<string?>("--sha256")
-        {
-            Description = "With --target: the image's hash. Without it the image is read twice, to compare it.",
-        };
-        Option<string> serial = VolumeSetCommand.Serial();
-        return new Verb(
+        var verb = new Verb(
             "import",
             "Makes a volume of an image: raw, qcow2, vmdk, vhdx, vdi or vhd, also compressed. Nobody can open the "
                 + "volume before it is whole.",
             "storage volume import debian.qcow2 golden",
             "storage volume import /dev/vg0/vm1 vm1 --format raw"
-        )
-        {
-            file,
-            name,
-            size,
-            format,
-            largest,
-            target,
-            sha256,
-            serial,
-            JobCalls.Detach,
-        }.Does(
+        );
+        var file = verb.Argument<string>("FILE", "The image, or a disk; '-' for the standard input.");
+        var name = verb.Takes(VolumeOutput.Name());
+        var size = verb.Option<string?>(
+            "--size",
+            "Bytes of the image as it comes from a pipe: less is an error then.",
+            alias: "-s"
+        );
+        var format = verb.Option<string?>(
+            "--format",
+            "The image's format; by default its content tells. 'raw' takes the bytes as they are."
+        );
+        var largest = verb.Option<string?>(
+            "--max-unpacked",
+            "Refuse an image that is larger than this when it is unpacked or converted. Default: 1PiB."
+        );
+        var target = verb.Option<string?>(
+            "--target",
+            "FILE is a raw image in the bucket of this backup target.",
+            "NAME"
+        );
+        var sha256 = verb.Option<string?>(
+            "--sha256",
+            "With --target: the image's hash. Without it the image is read twice, to compare it."
+        );
+        var serial = verb.Takes(VolumeSetCommand.Serial());
+        verb.Add(JobCalls.Detach);
+        format.AcceptOnlyFromAmong([.. ImageImport.Formats]);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string volume = VolumeOutput.Shown(run.Get(name));
@@ -156,28 +144,24 @@ internal static class VolumeTransferCommands
 
     public static Verb ExportChanges()
     {
-        var name = new Argument<string>("VOLUME") { Description = "The volume, or VOLUME@SNAPSHOT." };
-        Argument<string> file = File("Where to; '-' for the standard output.");
-        var from = new Option<string?>("--from", "--from-snap")
-        {
-            Description = "The snapshot since which changes are written; all data without.",
-        };
-        var start = new Option<string?>("--start")
-        {
-            Description = "Begin at this byte of the volume, to go on with a stream that was cut off.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "export-diff",
             "Writes what has changed in a volume since a snapshot, with a checksum. 'rbd import-diff' reads it too.",
             "storage volume export-diff vm1@tuesday --from monday vm1.tuesday",
             "storage volume export-diff vm1@monday | ssh backup storage volume import-diff - vm1"
-        )
-        {
-            name,
-            file,
-            from,
-            start,
-        }.Does(
+        );
+        var name = verb.Argument<string>("VOLUME", "The volume, or VOLUME@SNAPSHOT.");
+        var file = verb.Takes(File("Where to; '-' for the standard output."));
+        var from = verb.Option<string?>(
+            "--from",
+            "The snapshot since which changes are written; all data without.",
+            alias: "--from-snap"
+        );
+        var start = verb.Option<string?>(
+            "--start",
+            "Begin at this byte of the volume, to go on with a stream that was cut off."
+        );
+        return verb.Does(
             (run, cancellation) =>
                 WriteAsync(
                     run,
@@ -201,29 +185,24 @@ internal static class VolumeTransferCommands
 
     public static Verb ImportChanges()
     {
-        var file = new Argument<string>("FILE")
-        {
-            Description = "What 'export-diff' or 'rbd export-diff' wrote; '-' for the standard input.",
-        };
-        Argument<string> name = VolumeOutput.Name();
-        var sameBase = new Option<bool>("--same-base")
-        {
-            Description =
-                "The snapshot that the stream builds on equals the volume's of that name, although that one was "
-                + "copied from elsewhere. Samples are compared all the same.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "import-diff",
             "Applies changes to a volume, and takes the snapshot that they end with. Refuses a volume that is not "
                 + "what the stream builds on. Makes the volume if the stream has all data.",
             "storage volume import-diff vm1.tuesday vm1",
             "ssh ceph rbd export-diff rbd/vm1@monday - | storage volume import-diff - vm1"
-        )
-        {
-            file,
-            name,
-            sameBase,
-        }.Does(
+        );
+        var file = verb.Argument<string>(
+            "FILE",
+            "What 'export-diff' or 'rbd export-diff' wrote; '-' for the standard input."
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var sameBase = verb.Option<bool>(
+            "--same-base",
+            "The snapshot that the stream builds on equals the volume's of that name, although that one was "
+                + "copied from elsewhere. Samples are compared all the same."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string volume = VolumeOutput.Shown(run.Get(name));

@@ -51,26 +51,19 @@ internal static class S3AccountCommands
 
     private static Verb CreateKey()
     {
-        Argument<string> user = User();
-        var key = new Option<string?>("--access-key")
-        {
-            Description = "Take this key of another store, not a new one.",
-        };
-        var secret = new Option<string?>("--secret-file")
-        {
-            Description = "A file with that key's secret on one line; - for the standard input.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Gives a user another key pair.",
             "storage s3 key create alice",
             "storage s3 key create alice --access-key shop --secret-file secret.txt"
-        )
-        {
-            user,
-            key,
-            secret,
-        }.Does(
+        );
+        var user = verb.Takes(User());
+        var key = verb.Option<string?>("--access-key", "Take this key of another store, not a new one.");
+        var secret = verb.Option<string?>(
+            "--secret-file",
+            "A file with that key's secret on one line; - for the standard input."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new CreateS3KeyRequest { User = run.Get(user) };
@@ -98,17 +91,14 @@ internal static class S3AccountCommands
 
     private static Verb RemoveKey()
     {
-        Argument<string> user = User();
-        var key = new Argument<string>("KEY") { Description = "The access key." };
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes a key, also of an IAM user; it and its sessions end within 10 seconds.",
             "storage s3 key rm alice AKEY"
-        )
-        {
-            user,
-            key,
-        }.Does(
+        );
+        var user = verb.Takes(User());
+        var key = verb.Argument<string>("KEY", "The access key.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveS3KeyRequest
@@ -127,15 +117,11 @@ internal static class S3AccountCommands
 
     private static Verb SetPolicy()
     {
-        Argument<string> user = User();
-        var name = new Argument<string>("NAME") { Description = "The policy's name; it replaces one of that name." };
-        var file = new Argument<string>("FILE") { Description = "The policy, JSON as AWS has it." };
-        return new Verb("set", "Gives a user a policy.", "storage s3 policy set alice read-all policy.json")
-        {
-            user,
-            name,
-            file,
-        }.Does(
+        var verb = new Verb("set", "Gives a user a policy.", "storage s3 policy set alice read-all policy.json");
+        var user = verb.Takes(User());
+        var name = verb.Argument<string>("NAME", "The policy's name; it replaces one of that name.");
+        var file = verb.Argument<string>("FILE", "The policy, JSON as AWS has it.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new SetS3PolicyRequest
@@ -154,8 +140,9 @@ internal static class S3AccountCommands
 
     private static Verb ListPolicies()
     {
-        Argument<string> user = User();
-        return new Verb("ls", "A user's policies.", "storage s3 policy ls alice") { user }.Does(
+        var verb = new Verb("ls", "A user's policies.", "storage s3 policy ls alice");
+        var user = verb.Takes(User());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 List<S3Policy> policies = await run.ListAllAsync(
@@ -191,9 +178,10 @@ internal static class S3AccountCommands
 
     private static Verb RemovePolicy()
     {
-        Argument<string> user = User();
-        var name = new Argument<string>("NAME") { Description = "The policy's name." };
-        return new Verb("rm", "Takes a policy from a user.", "storage s3 policy rm alice read-all") { user, name }.Does(
+        var verb = new Verb("rm", "Takes a policy from a user.", "storage s3 policy rm alice read-all");
+        var user = verb.Takes(User());
+        var name = verb.Argument<string>("NAME", "The policy's name.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveS3PolicyRequest
@@ -212,12 +200,9 @@ internal static class S3AccountCommands
 
     private static Verb CreateEncryptionKey()
     {
-        var id = new Argument<string?>("KEY")
-        {
-            Description = "Its id; a random one without.",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        return new Verb("create", "Makes a key.", "storage s3 kms create invoices") { id }.Does(
+        var verb = new Verb("create", "Makes a key.", "storage s3 kms create invoices");
+        var id = verb.Argument<string?>("KEY", "Its id; a random one without.", ArgumentArity.ZeroOrOne);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new CreateKmsKeyRequest { Exclusive = true };
@@ -264,8 +249,9 @@ internal static class S3AccountCommands
         Func<KmsKeyService, string, Caller, CancellationToken, Task<KmsKey>> change
     )
     {
-        var id = new Argument<string>("KEY") { Description = "The key's id." };
-        return new Verb(name, description, $"storage s3 kms {name} invoices") { id }.Does(
+        var verb = new Verb(name, description, $"storage s3 kms {name} invoices");
+        var id = verb.Argument<string>("KEY", "The key's id.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 KmsKey key = await run.CallAsync(

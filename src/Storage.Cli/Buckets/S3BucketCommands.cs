@@ -66,19 +66,16 @@ internal static class S3BucketCommands
 
     private static Verb Create()
     {
-        var owner = new Option<string>("--owner") { Description = "The user whose it is.", Required = true };
-        var pool = new Option<string?>("--pool") { Description = "The pool for its objects; see 'set-pool'." };
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Creates a bucket.",
             "storage s3 bucket create photos --owner alice",
             "storage s3 bucket create archive --owner alice --pool cold"
-        )
-        {
-            s_bucket,
-            owner,
-            pool,
-        }.Does(
+        );
+        verb.Add(s_bucket);
+        var owner = verb.Option<string>("--owner", "The user whose it is.", isRequired: true);
+        var pool = verb.Option<string?>("--pool", "The pool for its objects; see 'set-pool'.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new CreateBucketRequest
@@ -98,20 +95,18 @@ internal static class S3BucketCommands
 
     private static Verb SetPool()
     {
-        var pool = new Argument<string?>("POOL")
-        {
-            Description = "A pool of the application 'object'; without it, the cluster's default.",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        return new Verb(
+        var verb = new Verb(
             "set-pool",
             "Stores a bucket's new objects in another pool. Its index and its stored objects stay where they are.",
             "storage s3 bucket set-pool photos cold"
-        )
-        {
-            s_bucket,
-            pool,
-        }.Does(
+        );
+        verb.Add(s_bucket);
+        var pool = verb.Argument<string?>(
+            "POOL",
+            "A pool of the application 'object'; without it, the cluster's default.",
+            ArgumentArity.ZeroOrOne
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new SetBucketPoolRequest { Bucket = run.Get(s_bucket), Pool = run.Get(pool) ?? "" };
@@ -130,17 +125,15 @@ internal static class S3BucketCommands
 
     private static Verb Set()
     {
-        Option<string?> tier = VolumeSetCommand.Tier("Where its data should lie; with 'auto', its use decides.");
-        tier.Required = true;
-        return new Verb(
+        var verb = new Verb(
             "set",
             "Says in which tier of its pools a bucket's data should lie. The data follows in the background.",
             "storage s3 bucket set backups --tier slow"
-        )
-        {
-            s_bucket,
-            tier,
-        }.Does(
+        );
+        verb.Add(s_bucket);
+        var tier = verb.Takes(VolumeSetCommand.Tier("Where its data should lie; with 'auto', its use decides."));
+        tier.Required = true;
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new SetBucketTierRequest { Bucket = run.Get(s_bucket), Tier = run.Get(tier) };
@@ -170,16 +163,14 @@ internal static class S3BucketCommands
 
     private static Verb RemoveObject()
     {
-        var key = new Argument<string>("KEY") { Description = "The object." };
-        return new Verb(
+        var verb = new Verb(
             "rm-object",
             "Removes an object; for good, unless its bucket keeps versions.",
             "storage s3 bucket rm-object photos cat.jpg"
-        )
-        {
-            s_bucket,
-            key,
-        }.Does(
+        );
+        verb.Add(s_bucket);
+        var key = verb.Argument<string>("KEY", "The object.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveBucketObjectRequest

@@ -11,16 +11,14 @@ internal static class S3BucketSettingCommands
 
     public static Verb Versioning()
     {
-        var state = new Argument<string>("STATE") { Description = "'enabled' or 'suspended'." };
-        return new Verb(
+        var verb = new Verb(
             "versioning",
             "Says whether a bucket keeps the versions of objects that are replaced or removed.",
             "storage s3 bucket versioning photos enabled"
-        )
-        {
-            s_bucket,
-            state,
-        }.Does(
+        );
+        verb.Add(s_bucket);
+        var state = verb.Argument<string>("STATE", "'enabled' or 'suspended'.");
+        return verb.Does(
             (run, cancellation) =>
                 SendAsync(run, new() { Versioning = run.Get(state) }, $"versioning is {run.Get(state)}", cancellation)
         );
@@ -28,19 +26,14 @@ internal static class S3BucketSettingCommands
 
     public static Verb Policy()
     {
-        var policy = new Argument<string>("POLICY")
-        {
-            Description = "JSON, a file that holds it, - for standard input, or 'none'.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "policy",
             "Replaces or removes a bucket's policy, which may give others its objects.",
             "storage s3 bucket policy photos policy.json"
-        )
-        {
-            s_bucket,
-            policy,
-        }.Does(
+        );
+        verb.Add(s_bucket);
+        var policy = verb.Argument<string>("POLICY", "JSON, a file that holds it, - for standard input, or 'none'.");
+        return verb.Does(
             (run, cancellation) =>
             {
                 string? text = run.Get(policy).Trim() switch
@@ -62,28 +55,22 @@ internal static class S3BucketSettingCommands
 
     public static Verb Lifecycle()
     {
-        var id = new Argument<string>("RULE") { Description = "The rule's ID." };
-        var prefix = new Option<string?>("--prefix") { Description = "Only for the keys that begin so." };
-        Option<int?> expire = Days("--expire-days", "Objects expire so long after their upload."),
-            versions = Days("--old-version-days", "Versions are removed so long after they were replaced."),
-            uploads = Days("--upload-days", "Unfinished uploads are removed so long after their beginning.");
-        var remove = new Option<bool>("--remove") { Description = "Remove the rule." };
-        var replace = new Option<bool>("--replace") { Description = "Replace all of a rule that has this ID." };
-        return new Verb(
+        var verb = new Verb(
             "lifecycle",
             "Sets or removes one lifecycle rule. A rule also removes what the bucket holds already.",
             "storage s3 bucket lifecycle logs old --prefix 2025/ --expire-days 90"
-        )
-        {
-            s_bucket,
-            id,
-            prefix,
-            expire,
-            versions,
-            uploads,
-            replace,
-            remove,
-        }.Does(
+        );
+        verb.Add(s_bucket);
+        var id = verb.Argument<string>("RULE", "The rule's ID.");
+        var prefix = verb.Option<string?>("--prefix", "Only for the keys that begin so.");
+        var expire = verb.Takes(Days("--expire-days", "Objects expire so long after their upload."));
+        var versions = verb.Takes(Days("--old-version-days", "Versions are removed so long after they were replaced."));
+        var uploads = verb.Takes(
+            Days("--upload-days", "Unfinished uploads are removed so long after their beginning.")
+        );
+        var replace = verb.Option<bool>("--replace", "Replace all of a rule that has this ID.");
+        var remove = verb.Option<bool>("--remove", "Remove the rule.");
+        return verb.Does(
             (run, cancellation) =>
             {
                 var rule = Services.BucketRules.Of(

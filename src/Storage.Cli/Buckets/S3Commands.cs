@@ -39,24 +39,18 @@ internal static class S3Commands
 
     private static Verb Create()
     {
-        var id = new Argument<string>("ID") { Description = "The user's id." };
-        var display = new Option<string?>("--display-name") { Description = "Name for people." };
-        var email = new Option<string?>("--email") { Description = "E-mail address." };
-        var tenant = new Option<string?>("--tenant") { Description = "Tenant whose buckets it sees." };
-        var admin = new Option<bool>("--admin") { Description = "May manage the policies of all users, over IAM." };
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Creates a user with a key pair.",
             "storage s3 user create alice --display-name 'Alice A.'",
             "storage s3 user create bob --json | jq -r .access_key"
-        )
-        {
-            id,
-            display,
-            email,
-            tenant,
-            admin,
-        }.Does(
+        );
+        var id = verb.Argument<string>("ID", "The user's id.");
+        var display = verb.Option<string?>("--display-name", "Name for people.");
+        var email = verb.Option<string?>("--email", "E-mail address.");
+        var tenant = verb.Option<string?>("--tenant", "Tenant whose buckets it sees.");
+        var admin = verb.Option<bool>("--admin", "May manage the policies of all users, over IAM.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new CreateS3UserRequest
@@ -114,8 +108,9 @@ internal static class S3Commands
 
     private static Verb Info()
     {
-        Argument<string> id = Id();
-        return new Verb("info", "A user with its keys, IAM users and roles.", "storage s3 user info alice") { id }.Does(
+        var verb = new Verb("info", "A user with its keys, IAM users and roles.", "storage s3 user info alice");
+        var id = verb.Takes(Id());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new GetS3UserRequest { User = run.Get(id) };
@@ -143,8 +138,9 @@ internal static class S3Commands
         Func<S3UserService, Func<GetS3UserRequest, Caller, CancellationToken, Task<S3UserInfo>>> change
     )
     {
-        Argument<string> id = Id();
-        return new Verb(name, description, $"storage s3 user {name} alice") { id }.Does(
+        var verb = new Verb(name, description, $"storage s3 user {name} alice");
+        var id = verb.Takes(Id());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new GetS3UserRequest { User = run.Get(id) };
@@ -159,11 +155,9 @@ internal static class S3Commands
 
     private static Verb Remove()
     {
-        Argument<string> id = Id();
-        return new Verb("rm", "Removes a user who owns no buckets, and its keys.", "storage s3 user rm alice")
-        {
-            id,
-        }.Does(
+        var verb = new Verb("rm", "Removes a user who owns no buckets, and its keys.", "storage s3 user rm alice");
+        var id = verb.Takes(Id());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveS3UserRequest { User = run.Get(id), MustExist = true };

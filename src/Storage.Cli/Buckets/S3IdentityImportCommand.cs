@@ -12,23 +12,14 @@ internal static class S3IdentityImportCommand
 {
     public static Verb Build()
     {
-        var file = new Argument<string>("FILE")
-        {
-            Description = "The zip of 'mc admin cluster iam export'; - for the standard input.",
-        };
-        var user = new Option<string?>("--user")
-        {
-            Description = "The user whose IAM users they become; needed if there are several.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "import-identities",
             "Takes over a MinIO's users, groups, service accounts and policies; it may be repeated.",
             "storage s3 import-identities old-iam-info.zip --user minio"
-        )
-        {
-            file,
-            user,
-        }.Does(
+        );
+        var file = verb.Argument<string>("FILE", "The zip of 'mc admin cluster iam export'; - for the standard input.");
+        var user = verb.Option<string?>("--user", "The user whose IAM users they become; needed if there are several.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ImportS3IdentitiesRequest

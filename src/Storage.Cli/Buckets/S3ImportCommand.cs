@@ -12,41 +12,29 @@ internal static class S3ImportCommand
 {
     public static Verb Build()
     {
-        var address = new Argument<string>("URL") { Description = "The other store: http://HOST:PORT." };
-        var buckets = new Option<string[]>("--bucket")
-        {
-            Description = "A bucket there; may be given several times. Default: all that the keys may see.",
-        };
-        var to = new Option<string?>("--to") { Description = "The bucket's name here; default the same." };
-        var user = new Option<string?>("--user")
-        {
-            Description = "The user who gets the buckets; needed if there are several.",
-        };
-        Option<string?> credentials = OtherStore.Credentials();
-        Option<string> region = OtherStore.Region();
-        var unverified = new Option<bool>("--accept-unverified")
-        {
-            Description =
-                "Also take objects whose ETag is not the checksum of their data, and objects whose tags or locks the "
-                + "keys may not read.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "import",
             "Moves buckets here from another S3 store; start it again to go on after a stop.",
             "storage s3 import http://old:9000",
             "storage s3 import http://old:9000 --bucket photos",
             "storage s3 import http://old:9000 --bucket photos --to pictures --user alice --credentials old.ini"
-        )
-        {
-            address,
-            buckets,
-            to,
-            user,
-            credentials,
-            region,
-            OtherStore.CaFile,
-            unverified,
-        }.Does(
+        );
+        var address = verb.Argument<string>("URL", "The other store: http://HOST:PORT.");
+        var buckets = verb.Option<string[]>(
+            "--bucket",
+            "A bucket there; may be given several times. Default: all that the keys may see."
+        );
+        var to = verb.Option<string?>("--to", "The bucket's name here; default the same.");
+        var user = verb.Option<string?>("--user", "The user who gets the buckets; needed if there are several.");
+        var credentials = verb.Takes(OtherStore.Credentials());
+        var region = verb.Takes(OtherStore.Region());
+        verb.Add(OtherStore.CaFile);
+        var unverified = verb.Option<bool>(
+            "--accept-unverified",
+            "Also take objects whose ETag is not the checksum of their data, and objects whose tags or locks the "
+                + "keys may not read."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var profile = new AwsProfile(run.Get(credentials));

@@ -10,28 +10,22 @@ internal static class S3QuotaCommand
 {
     public static Verb Build()
     {
-        var user = new Option<string?>("--user") { Description = "The user whose buckets together are limited." };
-        var bucket = new Option<string?>("--bucket") { Description = "The bucket that is limited." };
-        var size = new Option<string?>("--max-size")
-        {
-            Description = "Bytes of all objects, with a unit; without it there is no limit.",
-            HelpName = "SIZE",
-        };
-        var objects = new Option<string?>("--max-objects") { Description = "Objects, each version for itself." };
-        var buckets = new Option<int?>("--max-buckets") { Description = "Buckets of the user." };
-        return new Verb(
+        var verb = new Verb(
             "quota",
             "Limits what a user or a bucket may hold. A limit that is not named is lifted.",
             "storage s3 quota --user alice --max-size 100GiB --max-buckets 10",
             "storage s3 quota --bucket photos --max-objects 1000000"
-        )
-        {
-            user,
-            bucket,
-            size,
-            objects,
-            buckets,
-        }.Does(
+        );
+        var user = verb.Option<string?>("--user", "The user whose buckets together are limited.");
+        var bucket = verb.Option<string?>("--bucket", "The bucket that is limited.");
+        var size = verb.Option<string?>(
+            "--max-size",
+            "Bytes of all objects, with a unit; without it there is no limit.",
+            "SIZE"
+        );
+        var objects = verb.Option<string?>("--max-objects", "Objects, each version for itself.");
+        var buckets = verb.Option<int?>("--max-buckets", "Buckets of the user.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var quota = new S3Limits

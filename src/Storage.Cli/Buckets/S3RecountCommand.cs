@@ -9,22 +9,18 @@ internal static class S3RecountCommand
 {
     public static Verb Build()
     {
-        var bucket = new Argument<string>("BUCKET") { Description = "The bucket." };
-        var check = new Option<bool>("--check")
-        {
-            Description =
-                "Only compares, and exits with 1 if they differ. Writes in the meantime show as a difference.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "recount",
             "Counts a bucket's index and corrects the counters that quotas and usage read. Clients may go on writing.",
             "storage s3 bucket recount photos",
             "storage s3 bucket recount photos --check"
-        )
-        {
-            bucket,
-            check,
-        }.Does(
+        );
+        var bucket = verb.Argument<string>("BUCKET", "The bucket.");
+        var check = verb.Option<bool>(
+            "--check",
+            "Only compares, and exits with 1 if they differ. Writes in the meantime show as a difference."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RecountBucketRequest { Bucket = run.Get(bucket), Check = run.Get(check) };

@@ -18,32 +18,25 @@ internal static class S3RemoteCommands
 
     private static Verb Add()
     {
-        Argument<string> name = Name();
-        var address = new Argument<string>("URL") { Description = "The other store: http://HOST:PORT." };
-        var user = new Option<string?>("--user")
-        {
-            Description = "The user whose buckets may use it; by default the first user whose rule names it.",
-        };
-        var everybody = new Option<bool>("--all-users")
-        {
-            Description = "Lets every user replicate to any bucket there that no other user has named.",
-        };
-        Option<string?> credentials = OtherStore.Credentials();
-        Option<string> region = OtherStore.Region();
-        return new Verb(
+        var verb = new Verb(
             "add",
             "Lets gateways copy objects to another store.",
             "storage s3 remote add backup http://other:9000 --user alice --credentials backup.ini"
-        )
-        {
-            name,
-            address,
-            user,
-            everybody,
-            credentials,
-            region,
-            OtherStore.CaFile,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        var address = verb.Argument<string>("URL", "The other store: http://HOST:PORT.");
+        var user = verb.Option<string?>(
+            "--user",
+            "The user whose buckets may use it; by default the first user whose rule names it."
+        );
+        var everybody = verb.Option<bool>(
+            "--all-users",
+            "Lets every user replicate to any bucket there that no other user has named."
+        );
+        var credentials = verb.Takes(OtherStore.Credentials());
+        var region = verb.Takes(OtherStore.Region());
+        verb.Add(OtherStore.CaFile);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var profile = new AwsProfile(run.Get(credentials));
@@ -108,8 +101,9 @@ internal static class S3RemoteCommands
 
     private static Verb Remove()
     {
-        Argument<string> name = Name();
-        return new Verb("rm", "Takes a store away.", "storage s3 remote rm backup") { name }.Does(
+        var verb = new Verb("rm", "Takes a store away.", "storage s3 remote rm backup");
+        var name = verb.Takes(Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveS3RemoteRequest { Name = run.Get(name), MustExist = true };

@@ -10,29 +10,20 @@ internal static class S3ShareCommand
 {
     public static Verb Build()
     {
-        var bucket = new Argument<string>("BUCKET") { Description = "The bucket." };
-        var key = new Argument<string>("KEY") { Description = "The object." };
-        var endpoint = new Option<string>("--endpoint")
-        {
-            Description = "Where the link's user reaches an S3 gateway, as https://HOST:PORT.",
-            Required = true,
-        };
-        var lifetime = new Option<string>("--for")
-        {
-            Description = "How long the link works: 1s to 7d.",
-            DefaultValueFactory = _ => "1d",
-        };
-        return new Verb(
+        var verb = new Verb(
             "share",
             "Prints a link by which anybody can download one object for some time.",
             "storage s3 bucket share photos cat.jpg --endpoint https://s3.example.org --for 2h"
-        )
-        {
-            bucket,
-            key,
-            endpoint,
-            lifetime,
-        }.Does(
+        );
+        var bucket = verb.Argument<string>("BUCKET", "The bucket.");
+        var key = verb.Argument<string>("KEY", "The object.");
+        var endpoint = verb.Option<string>(
+            "--endpoint",
+            "Where the link's user reaches an S3 gateway, as https://HOST:PORT.",
+            isRequired: true
+        );
+        var lifetime = verb.Option<string>("--for", "How long the link works: 1s to 7d.", byDefault: _ => "1d");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var link = new ObjectLink(

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using Storage.Client;
 using Storage.Rpc;
 using Storage.Rpc.Admin;
@@ -24,6 +25,68 @@ internal sealed class Verb : Command
 
     /// <summary>It runs until it is told to stop, and sees to signals itself.</summary>
     public bool IsDaemon { get; set; }
+
+    /// <summary>Adds an option, and returns it for <see cref="Invocation.Get{T}(Option{T})"/>.</summary>
+    /// <param name="name">With its dashes.</param>
+    /// <param name="description">For the help.</param>
+    /// <param name="helpName">What the help calls its value; null for the option's name.</param>
+    /// <param name="isRequired">Whether a line without it is refused.</param>
+    /// <param name="byDefault">Gives the value of a line without it, which the help shows.</param>
+    /// <param name="alias">A second name, such as <c>-o</c>.</param>
+    public Option<T> Option<T>(
+        string name,
+        string description,
+        string? helpName = null,
+        bool isRequired = false,
+        Func<ArgumentResult, T>? byDefault = null,
+        string? alias = null
+    )
+    {
+        var option = new Option<T>(name, alias is null ? [] : [alias])
+        {
+            Description = description,
+            HelpName = helpName,
+            Required = isRequired,
+        };
+        option.DefaultValueFactory = byDefault ?? option.DefaultValueFactory;
+        return Takes(option);
+    }
+
+    /// <summary>Adds the next argument, and returns it for <see cref="Invocation.Get{T}(Argument{T})"/>.</summary>
+    /// <param name="name">In capitals.</param>
+    /// <param name="description">For the help.</param>
+    /// <param name="arity">How many words it takes; null for what its type suggests.</param>
+    /// <param name="byDefault">Gives the value of a line without it.</param>
+    public Argument<T> Argument<T>(
+        string name,
+        string description,
+        ArgumentArity? arity = null,
+        Func<ArgumentResult, T>? byDefault = null
+    )
+    {
+        var argument = new Argument<T>(name) { Description = description };
+        argument.DefaultValueFactory = byDefault ?? argument.DefaultValueFactory;
+        if (arity is { } words)
+        {
+            argument.Arity = words;
+        }
+
+        return Takes(argument);
+    }
+
+    /// <summary>Adds an option that was made elsewhere, and returns it.</summary>
+    public Option<T> Takes<T>(Option<T> option)
+    {
+        Add(option);
+        return option;
+    }
+
+    /// <summary>Adds an argument that was made elsewhere, and returns it.</summary>
+    public Argument<T> Takes<T>(Argument<T> argument)
+    {
+        Add(argument);
+        return argument;
+    }
 
     /// <summary>Sets what the command does.</summary>
     /// <param name="action">Returns the process's exit code.</param>

@@ -18,22 +18,14 @@ internal static class GatewayVerbs
     /// <summary>The mkfs verb of a role; <paramref name="domain"/> is an option of S3 gateways.</summary>
     public static Verb Mkfs(string role, int port, Option<string?>? domain = null)
     {
-        Option<string?> cluster = Cluster();
-        var listen = new Option<string>("--listen")
-        {
-            Description = "Where it will listen, HOST:PORT.",
-            Required = true,
-        };
         var verb = new Verb(
             "mkfs",
             "Makes a gateway's data folder: its configuration.",
             $"storage {role} mkfs --data /var/lib/storage/{role}.0 --listen 127.0.0.1:{port}"
-        )
-        {
-            cluster,
-            listen,
-            DaemonOptions.InsecureNetworkOption,
-        };
+        );
+        var cluster = verb.Takes(Cluster());
+        var listen = verb.Option<string>("--listen", "Where it will listen, HOST:PORT.", isRequired: true);
+        verb.Add(DaemonOptions.InsecureNetworkOption);
         if (domain is not null)
         {
             verb.Add(domain);

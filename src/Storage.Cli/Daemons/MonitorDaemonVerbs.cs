@@ -16,27 +16,22 @@ internal static class MonitorDaemonVerbs
 {
     public static Verb Mkfs()
     {
-        var fsid = new Option<Guid?>("--fsid") { Description = "The cluster's UUID; the same for all monitors." };
-        var name = new Option<string>("--name") { Description = "Which of the monitors this is.", Required = true };
-        var monitors = new Option<string[]>("--monitor")
-        {
-            Description =
-                "A founding monitor as NAME=ADDRESS,ADMIN_ADDRESS; once for each, in the same order everywhere.",
-            Required = true,
-            HelpName = "NAME=ADDR,ADMIN",
-        };
-        return new Verb(
+        var verb = new Verb(
             "mkfs",
             "Makes the data folder of a founding monitor.",
             "storage mon mkfs --data /var/lib/storage/mon.a --fsid $(uuidgen) --name a --monitor "
                 + "a=127.0.0.1:10800,127.0.0.1:10810"
-        )
-        {
-            fsid,
-            name,
-            monitors,
-            DaemonOptions.InsecureNetworkOption,
-        }.Does(
+        );
+        var fsid = verb.Option<Guid?>("--fsid", "The cluster's UUID; the same for all monitors.");
+        var name = verb.Option<string>("--name", "Which of the monitors this is.", isRequired: true);
+        var monitors = verb.Option<string[]>(
+            "--monitor",
+            "A founding monitor as NAME=ADDRESS,ADMIN_ADDRESS; once for each, in the same order everywhere.",
+            "NAME=ADDR,ADMIN",
+            isRequired: true
+        );
+        verb.Add(DaemonOptions.InsecureNetworkOption);
+        return verb.Does(
             (run, _) =>
             {
                 string folder = DaemonOptions.Folder(run);

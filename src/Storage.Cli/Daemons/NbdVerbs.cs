@@ -18,56 +18,41 @@ internal static class NbdVerbs
 
     private static Verb Run()
     {
-        var listen = new Option<string?>("--listen")
-        {
-            Description = "Where to listen, HOST:PORT, in place of what the folder says.",
-        };
-        var memory = new Option<string?>("--request-memory")
-        {
-            Description =
-                "What the requests of all clients may hold together, at least "
-                + $"{Amount.Bytes(Gateway.RequestMemory.LeastBytes)}; more wait. Default 1 GiB, on a large node a 64th "
-                + "of its memory up to 4 GiB.",
-        };
-        var socket = new Option<string?>("--socket")
-        {
-            Description = "Listen at this Unix socket as well. Its owner and group may connect.",
-            HelpName = "PATH",
-        };
-        var vhostFolder = new Option<string?>("--vhost-folder")
-        {
-            Description =
-                "Folder for its vhost-user sockets, which no other gateway may use; default /var/lib/storage/sockets "
-                + "on a node, and else the gateway's data folder.",
-            HelpName = "DIR",
-        };
-        var keys = new Option<string?>("--keys")
-        {
-            Description =
-                "Folder with a file for each encrypted volume, NAME or POOL/NAME, that holds its passphrase; default "
-                + $"'{NbdSettings.KeyFolderName}' in the gateway's data folder.",
-            HelpName = "DIR",
-        };
-        var keyCommand = new Option<string?>("--key-command")
-        {
-            Description =
-                "Shell command that prints the passphrase of the volume named by $VOLUME, where --keys has no file.",
-            HelpName = "COMMAND",
-        };
         var verb = new Verb(
             "run",
             "Runs a block gateway in the foreground.",
             "storage nbd run --data /var/lib/storage/nbd.0",
             "storage nbd run --data cluster/data --listen 127.0.0.1:10809"
-        )
-        {
-            listen,
-            memory,
-            socket,
-            vhostFolder,
-            keys,
-            keyCommand,
-        };
+        );
+        var listen = verb.Option<string?>("--listen", "Where to listen, HOST:PORT, in place of what the folder says.");
+        var memory = verb.Option<string?>(
+            "--request-memory",
+            "What the requests of all clients may hold together, at least "
+                + $"{Amount.Bytes(Gateway.RequestMemory.LeastBytes)}; more wait. Default 1 GiB, on a large node a 64th "
+                + "of its memory up to 4 GiB."
+        );
+        var socket = verb.Option<string?>(
+            "--socket",
+            "Listen at this Unix socket as well. Its owner and group may connect.",
+            "PATH"
+        );
+        var vhostFolder = verb.Option<string?>(
+            "--vhost-folder",
+            "Folder for its vhost-user sockets, which no other gateway may use; default /var/lib/storage/sockets "
+                + "on a node, and else the gateway's data folder.",
+            "DIR"
+        );
+        var keys = verb.Option<string?>(
+            "--keys",
+            "Folder with a file for each encrypted volume, NAME or POOL/NAME, that holds its passphrase; default "
+                + $"'{NbdSettings.KeyFolderName}' in the gateway's data folder.",
+            "DIR"
+        );
+        var keyCommand = verb.Option<string?>(
+            "--key-command",
+            "Shell command that prints the passphrase of the volume named by $VOLUME, where --keys has no file.",
+            "COMMAND"
+        );
         var portals = new PortalOptions(verb);
         return DaemonOptions
             .AddToGateway(verb)

@@ -10,58 +10,37 @@ internal static class OsdMkfs
 {
     public static Verb Build()
     {
-        var cluster = new Option<string?>("--cluster")
-        {
-            Description = "The cluster's data folder, where its monitors stand; default $STORAGE_CLUSTER.",
-        };
-        var size = new Option<string?>("--size")
-        {
-            Description =
-                "Size of the block file, all of which is allocated; default 8GiB. Of a device: how much of it is "
-                + "used; default all.",
-        };
-        var listen = new Option<string>("--listen")
-        {
-            Description = "Where it will listen, HOST:PORT.",
-            Required = true,
-        };
-        var id = new Option<int?>("--osd-id") { Description = "The number wanted; default the lowest free one." };
-        var host = new Option<string>("--host")
-        {
-            Description = "The CRUSH bucket for this machine.",
-            DefaultValueFactory = _ => Environment.MachineName,
-        };
-        var deviceClass = new Option<string>("--device-class")
-        {
-            Description = "hdd, ssd or nvme.",
-            DefaultValueFactory = _ => "ssd",
-        };
-        var weight = new Option<string?>("--weight") { Description = "CRUSH weight; default the size in TiB." };
-        var overwrite = new Option<bool>("--overwrite")
-        {
-            Description =
-                "Make the store although the device holds a file system, a partition table, another OSD's store or "
-                + "the like: that is lost.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "mkfs",
             "Allocates an OSD's number and makes its store. A link named 'block' to a raw device in the folder is "
                 + "used in place of a file.",
             "storage osd mkfs --data /var/lib/storage/osd.3 --size 100GiB --listen 127.0.0.1:10823",
             "ln -s /dev/disk/by-id/nvme-X /var/lib/storage/osd.4/block; storage osd mkfs --data "
                 + "/var/lib/storage/osd.4 --listen 127.0.0.1:10824"
-        )
-        {
-            cluster,
-            size,
-            listen,
-            id,
-            host,
-            deviceClass,
-            weight,
-            overwrite,
-            DaemonOptions.InsecureNetworkOption,
-        }.Does(
+        );
+        var cluster = verb.Option<string?>(
+            "--cluster",
+            "The cluster's data folder, where its monitors stand; default $STORAGE_CLUSTER."
+        );
+        var size = verb.Option<string?>(
+            "--size",
+            "Size of the block file, all of which is allocated; default 8GiB. Of a device: how much of it is "
+                + "used; default all."
+        );
+        var listen = verb.Option<string>("--listen", "Where it will listen, HOST:PORT.", isRequired: true);
+        var id = verb.Option<int?>("--osd-id", "The number wanted; default the lowest free one.");
+        var host = verb.Option<string>("--host", "The CRUSH bucket for this machine.", byDefault: _ =>
+            Environment.MachineName
+        );
+        var deviceClass = verb.Option<string>("--device-class", "hdd, ssd or nvme.", byDefault: _ => "ssd");
+        var weight = verb.Option<string?>("--weight", "CRUSH weight; default the size in TiB.");
+        var overwrite = verb.Option<bool>(
+            "--overwrite",
+            "Make the store although the device holds a file system, a partition table, another OSD's store or "
+                + "the like: that is lost."
+        );
+        verb.Add(DaemonOptions.InsecureNetworkOption);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string folder = DaemonOptions.Folder(run);

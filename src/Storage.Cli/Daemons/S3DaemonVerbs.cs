@@ -13,79 +13,61 @@ internal static class S3DaemonVerbs
 
     public static Verb Run()
     {
-        var listen = new Option<string?>("--listen")
-        {
-            Description = "Where to listen, HOST:PORT, in place of what the folder says.",
-        };
-        Option<string?> domain = Domain();
-        var memory = new Option<string?>("--memory")
-        {
-            Description =
-                "Objects' data that all requests hold together; default 256MiB, on a large node a 32nd of its "
-                + "memory up to 4GiB.",
-            HelpName = "SIZE",
-        };
-        var small = new Option<string?>("--small-objects")
-        {
-            Description =
-                "Objects up to this size stand in the index, which OSDs keep in their folders and not on "
-                + "their disks; at most 64KiB, default 16KiB.",
-            HelpName = "SIZE",
-        };
-        var connections = new Option<int?>("--connections")
-        {
-            Description = "Connections served at once, 1 and up; default one for each MiB of --memory, 1000 to 4096.",
-            HelpName = "N",
-        };
-        var websites = new Option<string?>("--website-domain")
-        {
-            Description = "Domain below which hosts name buckets that are served as websites; default none.",
-            HelpName = "DOMAIN",
-        };
-        var webhooks = new Option<string?>("--webhooks")
-        {
-            Description = "Addresses that notifications may be sent to, with commas; default none.",
-            HelpName = "URL",
-        };
-        var providers = new Option<string?>("--identity-providers")
-        {
-            Description = "Addresses of OpenID Connect providers and their keys, with commas; default none.",
-            HelpName = "URL",
-        };
-        var authorities = new Option<string?>("--ca-file")
-        {
-            Description = "Authorities of webhooks and identity providers beside those of the system, as PEM.",
-            HelpName = "FILE",
-        };
-        var certificate = new Option<string?>("--certificate")
-        {
-            Description = "Certificate to serve HTTPS with, PEM; default the node's, else plain HTTP.",
-            HelpName = "FILE",
-        };
-        var certificateKey = new Option<string?>("--certificate-key")
-        {
-            Description = "The certificate's private key, PEM; default in the same file.",
-            HelpName = "FILE",
-        };
         var verb = new Verb(
             "run",
             "Runs an S3 gateway in the foreground.",
             "storage s3 run --data /var/lib/storage/s3.0",
             "storage s3 run --data cluster/data --listen 127.0.0.1:9000"
-        )
-        {
-            listen,
-            domain,
-            memory,
-            small,
-            connections,
-            webhooks,
-            providers,
-            authorities,
-            websites,
-            certificate,
-            certificateKey,
-        };
+        );
+        var listen = verb.Option<string?>("--listen", "Where to listen, HOST:PORT, in place of what the folder says.");
+        var domain = verb.Takes(Domain());
+        var memory = verb.Option<string?>(
+            "--memory",
+            "Objects' data that all requests hold together; default 256MiB, on a large node a 32nd of its "
+                + "memory up to 4GiB.",
+            "SIZE"
+        );
+        var small = verb.Option<string?>(
+            "--small-objects",
+            "Objects up to this size stand in the index, which OSDs keep in their folders and not on "
+                + "their disks; at most 64KiB, default 16KiB.",
+            "SIZE"
+        );
+        var connections = verb.Option<int?>(
+            "--connections",
+            "Connections served at once, 1 and up; default one for each MiB of --memory, 1000 to 4096.",
+            "N"
+        );
+        var webhooks = verb.Option<string?>(
+            "--webhooks",
+            "Addresses that notifications may be sent to, with commas; default none.",
+            "URL"
+        );
+        var providers = verb.Option<string?>(
+            "--identity-providers",
+            "Addresses of OpenID Connect providers and their keys, with commas; default none.",
+            "URL"
+        );
+        var authorities = verb.Option<string?>(
+            "--ca-file",
+            "Authorities of webhooks and identity providers beside those of the system, as PEM.",
+            "FILE"
+        );
+        var websites = verb.Option<string?>(
+            "--website-domain",
+            "Domain below which hosts name buckets that are served as websites; default none.",
+            "DOMAIN"
+        );
+        var certificate = verb.Option<string?>(
+            "--certificate",
+            "Certificate to serve HTTPS with, PEM; default the node's, else plain HTTP.",
+            "FILE"
+        );
+        var certificateKey = verb.Option<string?>(
+            "--certificate-key",
+            "The certificate's private key, PEM; default in the same file.",
+            "FILE"
+        );
         return DaemonOptions
             .AddToGateway(verb)
             .Does(

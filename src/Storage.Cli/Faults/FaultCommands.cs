@@ -90,10 +90,11 @@ internal static class FaultCommands
 
     private static Verb Daemons(FaultKind kind, string description, params string[] examples)
     {
-        Argument<string[]> targets = Targets("Whom");
-        Option<string?> duration = For(kind);
-        Option<int?> seed = Seed();
-        return new Verb(FaultRequest.NameOf(kind), description, examples) { targets, duration, seed }.Does(
+        var verb = new Verb(FaultRequest.NameOf(kind), description, examples);
+        var targets = verb.Takes(Targets("Whom"));
+        var duration = verb.Takes(For(kind));
+        var seed = verb.Takes(Seed());
+        return verb.Does(
             (run, cancellation) =>
                 InjectAsync(
                     run,
@@ -111,18 +112,15 @@ internal static class FaultCommands
 
     private static Verb Restart()
     {
-        Argument<string[]> targets = Targets("Whom");
-        Option<int?> seed = Seed();
-        return new Verb(
+        var verb = new Verb(
             "restart",
             "Stops daemons in order (SIGTERM) and starts them again.",
             "storage fault restart osd.1",
             "storage fault restart osds"
-        )
-        {
-            targets,
-            seed,
-        }.Does(
+        );
+        var targets = verb.Takes(Targets("Whom"));
+        var seed = verb.Takes(Seed());
+        return verb.Does(
             (run, cancellation) =>
                 InjectAsync(
                     run,
@@ -135,9 +133,10 @@ internal static class FaultCommands
 
     private static Verb OneDisk(FaultKind kind, string description, string example)
     {
-        Argument<string> osd = Osd();
-        Option<string?> duration = For(kind);
-        return new Verb(FaultRequest.NameOf(kind), description, example) { osd, duration }.Does(
+        var verb = new Verb(FaultRequest.NameOf(kind), description, example);
+        var osd = verb.Takes(Osd());
+        var duration = verb.Takes(For(kind));
+        return verb.Does(
             (run, cancellation) =>
                 InjectAsync(
                     run,
@@ -155,24 +154,16 @@ internal static class FaultCommands
 
     private static Verb BitFlip()
     {
-        Argument<string> osd = Osd();
-        var count = new Option<int>("--count")
-        {
-            Description = "Blocks to damage, one bit in each.",
-            DefaultValueFactory = _ => 16,
-        };
-        Option<int?> seed = Seed();
-        return new Verb(
+        var verb = new Verb(
             "bit-flip",
             "Flips single bits in an OSD's block file, in 4 KiB blocks that hold data. The cluster finds them when "
                 + "it reads or scrubs, and repairs them from other copies.",
             "storage fault bit-flip osd.0 --count 100 --seed 7"
-        )
-        {
-            osd,
-            count,
-            seed,
-        }.Does(
+        );
+        var osd = verb.Takes(Osd());
+        var count = verb.Option<int>("--count", "Blocks to damage, one bit in each.", byDefault: _ => 16);
+        var seed = verb.Takes(Seed());
+        return verb.Does(
             (run, cancellation) =>
             {
                 int drawn = run.Get(seed) ?? Environment.ProcessId;
@@ -194,24 +185,17 @@ internal static class FaultCommands
 
     private static Verb SlowDisk()
     {
-        Argument<string> osd = Osd();
-        var delay = new Option<string>("--delay")
-        {
-            Description = "Added to every read, write and sync.",
-            DefaultValueFactory = _ => "50ms",
-            HelpName = "TIME",
-        };
-        Option<string?> duration = For(FaultKind.SlowDisk);
-        return new Verb(
+        var verb = new Verb(
             "slow-disk",
             "Makes an OSD's disk slow.",
             "storage fault slow-disk osd.2 --delay 200ms --for 30s"
-        )
-        {
-            osd,
-            delay,
-            duration,
-        }.Does(
+        );
+        var osd = verb.Takes(Osd());
+        var delay = verb.Option<string>("--delay", "Added to every read, write and sync.", "TIME", byDefault: _ =>
+            "50ms"
+        );
+        var duration = verb.Takes(For(FaultKind.SlowDisk));
+        return verb.Does(
             (run, cancellation) =>
                 InjectAsync(
                     run,
@@ -234,25 +218,19 @@ internal static class FaultCommands
 
     private static Verb HungDisk()
     {
-        Argument<string> osd = Osd();
-        var kind = new Option<string>("--kind")
-        {
-            Description = "Which operations hang: all, read, write or sync.",
-            DefaultValueFactory = _ => "all",
-        };
-        kind.AcceptOnlyFromAmong("all", "read", "write", "sync");
-        Option<string?> duration = For(FaultKind.HungDisk);
-        return new Verb(
+        var verb = new Verb(
             "hung-disk",
             "Makes an OSD's disk stop answering, without an error.",
             "storage fault hung-disk osd.2 --for 1m",
             "storage fault hung-disk osd.2 --kind read"
-        )
-        {
-            osd,
-            kind,
-            duration,
-        }.Does(
+        );
+        var osd = verb.Takes(Osd());
+        var kind = verb.Option<string>("--kind", "Which operations hang: all, read, write or sync.", byDefault: _ =>
+            "all"
+        );
+        var duration = verb.Takes(For(FaultKind.HungDisk));
+        kind.AcceptOnlyFromAmong("all", "read", "write", "sync");
+        return verb.Does(
             (run, cancellation) =>
                 InjectAsync(
                     run,
@@ -271,26 +249,18 @@ internal static class FaultCommands
 
     private static Verb DiskError()
     {
-        Argument<string> osd = Osd();
-        var kind = new Option<string>("--kind")
-        {
-            Description = "Which operations fail: read, write or sync.",
-            Required = true,
-        };
-        kind.AcceptOnlyFromAmong("read", "write", "sync");
-        Option<string?> duration = For(FaultKind.DiskError);
-        return new Verb(
+        var verb = new Verb(
             "disk-error",
             "Makes an OSD's disk fail. After a failed write or sync the daemon ends, as it must; it is started again "
                 + "when the time is up.",
             "storage fault disk-error osd.1 --kind write",
             "storage fault disk-error osd.1 --kind read --for 10s"
-        )
-        {
-            osd,
-            kind,
-            duration,
-        }.Does(
+        );
+        var osd = verb.Takes(Osd());
+        var kind = verb.Option<string>("--kind", "Which operations fail: read, write or sync.", isRequired: true);
+        var duration = verb.Takes(For(FaultKind.DiskError));
+        kind.AcceptOnlyFromAmong("read", "write", "sync");
+        return verb.Does(
             (run, cancellation) =>
                 InjectAsync(
                     run,
@@ -309,25 +279,7 @@ internal static class FaultCommands
 
     private static Verb Cut()
     {
-        var from = new Argument<string>("A")
-        {
-            Description = $"One side: {FaultTargets.Syntax}; in a rehearsal also a host or a rack.",
-        };
-        var to = new Argument<string>("B") { Description = "The other side.", DefaultValueFactory = _ => "" };
-        var everyone = new Option<bool>("--from-all") { Description = "Cut A from everyone, daemons and clients." };
-        var oneWay = new Option<bool>("--one-way") { Description = "Only what A sends is lost; A still hears." };
-        var loss = new Option<int?>("--loss")
-        {
-            Description = "Only this share of the packets is lost, 1 to 90.",
-            HelpName = "PERCENT",
-        };
-        var largeFrames = new Option<bool>("--large-frames")
-        {
-            Description = "Only large frames are lost, as with a wrong MTU.",
-        };
-        Option<string?> duration = For(FaultKind.Cut);
-        Option<int?> seed = Seed();
-        return new Verb(
+        var verb = new Verb(
             "cut",
             "Cuts the network between daemons, silently: connections stay open and carry nothing, new ones are not "
                 + "answered.",
@@ -338,17 +290,19 @@ internal static class FaultCommands
             "storage fault cut osd.1 --from-all --large-frames --for 1m",
             "storage fault cut host2 --from-all",
             "storage fault cut rack1 host4 --one-way"
-        )
-        {
-            from,
-            to,
-            everyone,
-            oneWay,
-            loss,
-            largeFrames,
-            duration,
-            seed,
-        }.Does(
+        );
+        var from = verb.Argument<string>(
+            "A",
+            $"One side: {FaultTargets.Syntax}; in a rehearsal also a host or a rack."
+        );
+        var to = verb.Argument<string>("B", "The other side.", byDefault: _ => "");
+        var everyone = verb.Option<bool>("--from-all", "Cut A from everyone, daemons and clients.");
+        var oneWay = verb.Option<bool>("--one-way", "Only what A sends is lost; A still hears.");
+        var loss = verb.Option<int?>("--loss", "Only this share of the packets is lost, 1 to 90.", "PERCENT");
+        var largeFrames = verb.Option<bool>("--large-frames", "Only large frames are lost, as with a wrong MTU.");
+        var duration = verb.Takes(For(FaultKind.Cut));
+        var seed = verb.Takes(Seed());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string? other = run.Get(to) is { Length: > 0 } named ? named : null;
@@ -380,20 +334,18 @@ internal static class FaultCommands
 
     private static Verb Heal()
     {
-        var id = new Argument<string>("FAULT")
-        {
-            Description = "One fault, by the id that 'fault status' shows; default all.",
-            DefaultValueFactory = _ => "",
-        };
-        return new Verb(
+        var verb = new Verb(
             "heal",
             "Undoes faults at once: paused daemons go on, dead ones are started, networks and disks are whole again.",
             "storage fault heal",
             "storage fault heal f1a2b3c4"
-        )
-        {
-            id,
-        }.Does(
+        );
+        var id = verb.Argument<string>(
+            "FAULT",
+            "One fault, by the id that 'fault status' shows; default all.",
+            byDefault: _ => ""
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 IReadOnlyList<string> undone = await new FaultControl(run.Cluster).HealAsync(run.Get(id), cancellation);

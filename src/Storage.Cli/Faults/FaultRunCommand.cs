@@ -17,34 +17,25 @@ internal static class FaultRunCommand
 {
     public static Verb Run()
     {
-        var name = new Argument<string>("SCENARIO") { Description = "A name from 'fault ls', or a scenario file." };
-        var seed = new Option<int?>("--seed")
-        {
-            Description = "Repeats the random choices of a run; default from the clock.",
-        };
-        var duration = new Option<string?>("--duration")
-        {
-            Description = "How long faults are injected, in place of what the scenario says.",
-            HelpName = "TIME",
-        };
-        var strict = new Option<bool>("--strict")
-        {
-            Description =
-                "Fail also if a client waited longer, or health said something else, than the scenario expects.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "run",
             "Runs clients against the cluster while a scenario's faults happen, heals everything, and says whether "
                 + "anything was lost. Exit code 0 if nothing was.",
             "storage fault run kill-osd",
             "storage fault run chaos --seed 7 --duration 60s --json"
-        )
-        {
-            name,
-            seed,
-            duration,
-            strict,
-        }.Does(
+        );
+        var name = verb.Argument<string>("SCENARIO", "A name from 'fault ls', or a scenario file.");
+        var seed = verb.Option<int?>("--seed", "Repeats the random choices of a run; default from the clock.");
+        var duration = verb.Option<string?>(
+            "--duration",
+            "How long faults are injected, in place of what the scenario says.",
+            "TIME"
+        );
+        var strict = verb.Option<bool>(
+            "--strict",
+            "Fail also if a client waited longer, or health said something else, than the scenario expects."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 Scenario scenario = ScenarioCatalog.Find(run.Get(name));
@@ -82,15 +73,13 @@ internal static class FaultRunCommand
 
     public static Verb Check()
     {
-        var file = new Argument<string>("HISTORY") { Description = "A file that 'fault run' wrote." };
-        return new Verb(
+        var verb = new Verb(
             "check",
             "Checks a recorded history again. Exit code 0 if it is sound.",
             "storage fault check cluster/data/faults/kill-osd-7-20260101T120000.jsonl"
-        )
-        {
-            file,
-        }.Does(
+        );
+        var file = verb.Argument<string>("HISTORY", "A file that 'fault run' wrote.");
+        return verb.Does(
             (run, _) =>
             {
                 using var reader = new StreamReader(UserText.OpenFileOrInput(run.Get(file), bufferBytes: 1 << 16));

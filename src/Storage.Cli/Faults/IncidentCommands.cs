@@ -20,32 +20,28 @@ internal static class IncidentCommands
 
     private static Verb Save()
     {
-        var file = new Argument<string?>("FILE")
-        {
-            Description = "The file to write. Default: storage-TIME.incident in this folder.",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        var since = new Option<string>("--since")
-        {
-            Description = "How far back the incident goes, from 1s to 7d.",
-            HelpName = "TIME",
-            DefaultValueFactory = _ => "30m",
-        };
-        var noLogs = new Option<bool>("--no-logs")
-        {
-            Description = "Leave the logs out. They may name volumes, buckets, objects and identities.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "save",
             "Gathers all daemons' flight records and logs, the map and the settings into one file. Needs no quorum.",
             "storage incident save outage.incident",
             "storage incident save --since 2h --no-logs"
-        )
-        {
-            file,
-            since,
-            noLogs,
-        }.Does(
+        );
+        var file = verb.Argument<string?>(
+            "FILE",
+            "The file to write. Default: storage-TIME.incident in this folder.",
+            ArgumentArity.ZeroOrOne
+        );
+        var since = verb.Option<string>(
+            "--since",
+            "How far back the incident goes, from 1s to 7d.",
+            "TIME",
+            byDefault: _ => "30m"
+        );
+        var noLogs = verb.Option<bool>(
+            "--no-logs",
+            "Leave the logs out. They may name volumes, buckets, objects and identities."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 TimeSpan period = Durations.Parse(
@@ -80,21 +76,18 @@ internal static class IncidentCommands
 
     private static Verb Show()
     {
-        var file = new Argument<string>("FILE") { Description = "A file of 'incident save'." };
-        var all = new Option<bool>("--all")
-        {
-            Description = "Every record and log line: also the load, each PG, and lines that are no warnings.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "show",
             "Tells what happened in an incident, in order of time, and which faults that points to.",
             "storage incident show outage.incident",
             "storage incident show outage.incident --all --json"
-        )
-        {
-            file,
-            all,
-        }.Does(
+        );
+        var file = verb.Argument<string>("FILE", "A file of 'incident save'.");
+        var all = verb.Option<bool>(
+            "--all",
+            "Every record and log line: also the load, each PG, and lines that are no warnings."
+        );
+        return verb.Does(
             (run, _) =>
             {
                 IncidentStory story = StoryTeller.Tell(IncidentFile.Load(run.Get(file)), run.Get(all));

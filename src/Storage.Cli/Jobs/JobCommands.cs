@@ -36,13 +36,10 @@ internal static class JobCommands
 
     private static Verb List()
     {
-        Option<string?> place = Place();
-        var active = new Option<bool>("--active") { Description = "Only the jobs that have not ended." };
-        return new Verb("ls", "The jobs, oldest first.", "storage job ls", "storage job ls --active --json")
-        {
-            place,
-            active,
-        }.Does(
+        var verb = new Verb("ls", "The jobs, oldest first.", "storage job ls", "storage job ls --active --json");
+        var place = verb.Takes(Place());
+        var active = verb.Option<bool>("--active", "Only the jobs that have not ended.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ListJobsRequest { Active = run.Get(active), PageSize = Pages.Largest };
@@ -77,11 +74,9 @@ internal static class JobCommands
 
     private static Verb Info()
     {
-        Argument<string> id = Id();
-        return new Verb("info", "Describes a job, with its error and its warnings.", "storage job info JOB")
-        {
-            id,
-        }.Does(
+        var verb = new Verb("info", "Describes a job, with its error and its warnings.", "storage job info JOB");
+        var id = verb.Takes(Id());
+        return verb.Does(
             async (run, cancellation) =>
                 Print(
                     run,
@@ -95,15 +90,13 @@ internal static class JobCommands
 
     private static Verb Watch()
     {
-        Argument<string> id = Id();
-        return new Verb(
+        var verb = new Verb(
             "watch",
             "Shows a job's progress until it ends, and fails if the job does. Ctrl-C leaves the job alone.",
             "storage job watch JOB"
-        )
-        {
-            id,
-        }.Does(
+        );
+        var id = verb.Takes(Id());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 Job ended = await run.CallAsync(
@@ -136,15 +129,13 @@ internal static class JobCommands
 
     private static Verb Cancel()
     {
-        Argument<string> id = Id();
-        return new Verb(
+        var verb = new Verb(
             "cancel",
             "Stops a job, and waits until it has ended. For a job that has failed, it ends the health warning.",
             "storage job cancel JOB"
-        )
-        {
-            id,
-        }.Does(
+        );
+        var id = verb.Takes(Id());
+        return verb.Does(
             async (run, cancellation) =>
                 Print(
                     run,

@@ -11,16 +11,13 @@ internal static class ScheduleChangeCommands
 {
     public static Verb Set()
     {
-        Argument<string> name = Name();
         var verb = new Verb(
             "set",
             "Changes a schedule's times or rules. What you do not name stays as it is.",
             "storage schedule set vm1-hourly --every 30m --keep-last 48",
             "storage schedule set nightly --at 03:15 --time-zone Europe/Berlin --freeze false"
-        )
-        {
-            name,
-        };
+        );
+        var name = verb.Takes(Name());
         List<Action<Invocation, UpdateScheduleRequest>> readers = [];
         Add<string>("--every", "TIME", "The time between two runs, such as 15m, 6h or 1d.", (to, every) =>
             ScheduleText.SetEvery(to, every, ServiceCalls.Warn)
@@ -72,15 +69,13 @@ internal static class ScheduleChangeCommands
 
     public static Verb Run()
     {
-        Argument<string> name = Name();
-        return new Verb(
+        var verb = new Verb(
             "run",
             "Has a gateway run a schedule now, even a paused one. Its regular times stay.",
             "storage schedule run nightly"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RunScheduleRequest { Schedule = run.Get(name) };
@@ -101,8 +96,9 @@ internal static class ScheduleChangeCommands
 
     private static Verb Switch(string word, string help, bool pauses)
     {
-        Argument<string> name = Name();
-        return new Verb(word, help, $"storage schedule {word} nightly") { name }.Does(
+        var verb = new Verb(word, help, $"storage schedule {word} nightly");
+        var name = verb.Takes(Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new UpdateScheduleRequest { Schedule = run.Get(name), Paused = pauses };

@@ -36,64 +36,52 @@ internal static class ScheduleCommands
 
     private static Verb Create()
     {
-        var name = new Argument<string>("NAME")
-        {
-            Description = "The schedule's name; it lies beside its volume or group, or in its pool or namespace.",
-        };
-        var volume = new Option<string?>("--volume") { Description = "The volume.", HelpName = "VOLUME" };
-        var group = new Option<string?>("--group") { Description = "Or a group of volumes.", HelpName = "GROUP" };
-        var pool = new Option<string?>("--pool")
-        {
-            Description = "Or all volumes of a pool and of its namespaces, also future ones.",
-            HelpName = "POOL",
-        };
-        var inside = new Option<string?>("--namespace")
-        {
-            Description = "Or all volumes of a namespace, also future ones.",
-            HelpName = "POOL/NAMESPACE",
-        };
-        var target = new Option<string?>("--target")
-        {
-            Description = "Make backups in this backup target. Without it the schedule takes snapshots.",
-            HelpName = "NAME",
-        };
-        var every = new Option<string?>("--every")
-        {
-            Description = "The time between two runs, such as 15m, 6h or 1d; at least a minute.",
-            HelpName = "TIME",
-        };
-        var cron = new Option<string?>("--cron")
-        {
-            Description = "In place of --every: a cron line, such as '0 2 * * SUN' or @daily.",
-            HelpName = "LINE",
-        };
-        var at = new Option<string?>("--at")
-        {
-            Description = "Count the runs from this time of day. Without it the first run is due at once.",
-            HelpName = "HH:MM",
-        };
-        var replace = new Option<bool>("--replace") { Description = "Change the schedule if it exists." };
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Creates a schedule. The options --keep-… say which of its snapshots, or which backups, stay.",
             "storage schedule create vm1-hourly --volume vm1 --every 1h --keep-last 24 --keep-daily 7",
             "storage schedule create db-nightly --group db --target offsite --every 1d --at 02:30 --keep-daily 14",
             "storage schedule create nightly --pool volumes --target offsite --every 1d --keep-daily 14 --freeze",
             "storage schedule create sundays --volume vm1 --cron '0 2 * * SUN' --time-zone Europe/Berlin --keep-last 8"
-        )
-        {
-            name,
-            volume,
-            group,
-            pool,
-            inside,
-            target,
-            every,
-            cron,
-            at,
-            replace,
-        }
-            .WithRetention()
+        );
+        var name = verb.Argument<string>(
+            "NAME",
+            "The schedule's name; it lies beside its volume or group, or in its pool or namespace."
+        );
+        var volume = verb.Option<string?>("--volume", "The volume.", "VOLUME");
+        var group = verb.Option<string?>("--group", "Or a group of volumes.", "GROUP");
+        var pool = verb.Option<string?>(
+            "--pool",
+            "Or all volumes of a pool and of its namespaces, also future ones.",
+            "POOL"
+        );
+        var inside = verb.Option<string?>(
+            "--namespace",
+            "Or all volumes of a namespace, also future ones.",
+            "POOL/NAMESPACE"
+        );
+        var target = verb.Option<string?>(
+            "--target",
+            "Make backups in this backup target. Without it the schedule takes snapshots.",
+            "NAME"
+        );
+        var every = verb.Option<string?>(
+            "--every",
+            "The time between two runs, such as 15m, 6h or 1d; at least a minute.",
+            "TIME"
+        );
+        var cron = verb.Option<string?>(
+            "--cron",
+            "In place of --every: a cron line, such as '0 2 * * SUN' or @daily.",
+            "LINE"
+        );
+        var at = verb.Option<string?>(
+            "--at",
+            "Count the runs from this time of day. Without it the first run is due at once.",
+            "HH:MM"
+        );
+        var replace = verb.Option<bool>("--replace", "Change the schedule if it exists.");
+        return verb.WithRetention()
             .WithFreeze()
             .Does(
                 async (run, cancellation) =>
@@ -154,8 +142,9 @@ internal static class ScheduleCommands
 
     private static Verb List()
     {
-        Option<string?> place = JobCommands.Place();
-        return new Verb("ls", "The schedules, and how their last runs went.", "storage schedule ls") { place }.Does(
+        var verb = new Verb("ls", "The schedules, and how their last runs went.", "storage schedule ls");
+        var place = verb.Takes(JobCommands.Place());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ListSchedulesRequest { PageSize = Pages.Largest };
@@ -174,14 +163,13 @@ internal static class ScheduleCommands
 
     private static Verb Remove()
     {
-        var name = new Argument<string>("SCHEDULE")
-        {
-            Description = "The schedule, as 'storage schedule ls' names it.",
-        };
-        return new Verb("rm", "Removes a schedule. Its snapshots and backups stay.", "storage schedule rm vm1-hourly")
-        {
-            name,
-        }.Does(
+        var verb = new Verb(
+            "rm",
+            "Removes a schedule. Its snapshots and backups stay.",
+            "storage schedule rm vm1-hourly"
+        );
+        var name = verb.Argument<string>("SCHEDULE", "The schedule, as 'storage schedule ls' names it.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveScheduleRequest { Schedule = run.Get(name), MustExist = true };

@@ -12,17 +12,15 @@ internal static class VolumeJobCommands
 {
     public static Verb Flatten()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb(
+        var verb = new Verb(
             "flatten",
             "Copies to a clone what it shares with its parent, so that it needs the parent no longer. Guests may use "
                 + "it meanwhile; if interrupted, repeat it.",
             "storage volume flatten vm1"
-        )
-        {
-            name,
-            JobCalls.Detach,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        verb.Add(JobCalls.Detach);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string wanted = VolumeOutput.Shown(run.Get(name));
@@ -37,19 +35,17 @@ internal static class VolumeJobCommands
 
     public static Verb RollBack()
     {
-        var name = new Argument<string>("VOLUME@SNAPSHOT")
-        {
-            Description = "NAME@SNAPSHOT, or POOL/NAME@SNAPSHOT for another pool than 'volumes'.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "rollback",
             "Makes a volume what it was at a snapshot; what was written since is lost. Detach it first.",
             "storage volume snapshot rollback vm1@monday"
-        )
-        {
-            name,
-            JobCalls.Detach,
-        }.Does(
+        );
+        var name = verb.Argument<string>(
+            "VOLUME@SNAPSHOT",
+            "NAME@SNAPSHOT, or POOL/NAME@SNAPSHOT for another pool than 'volumes'."
+        );
+        verb.Add(JobCalls.Detach);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RollBackVolumeRequest { Snapshot = run.Get(name) };
@@ -63,19 +59,16 @@ internal static class VolumeJobCommands
 
     public static Verb Move()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var target = new Argument<string>("NEW") { Description = "Its new name, in another pool: POOL/NAME." };
-        return new Verb(
+        var verb = new Verb(
             "move",
             "Moves a volume to another pool. Its clients wait for a moment, and go on under the old name while the "
                 + "data follows; NBD guests need a reconnect delay. If it is interrupted, repeat it.",
             "storage volume move vm1 fast/vm1"
-        )
-        {
-            name,
-            target,
-            JobCalls.Detach,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var target = verb.Argument<string>("NEW", "Its new name, in another pool: POOL/NAME.");
+        verb.Add(JobCalls.Detach);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string from = VolumeOutput.Shown(run.Get(name));
@@ -95,29 +88,22 @@ internal static class VolumeJobCommands
 
     public static Verb Copy()
     {
-        var name = new Argument<string>("VOLUME")
-        {
-            Description = "The volume, which may be in use, or VOLUME@SNAPSHOT.",
-        };
-        var target = new Argument<string>("NEW") { Description = "The copy; POOL/NAME for another pool." };
-        var snapshots = new Option<bool>("--with-snapshots") { Description = "Copy its snapshots too." };
-        return new Verb(
+        var verb = new Verb(
             "copy",
             "Copies a volume, also into another pool. Nobody can open the copy before it is whole.",
             "storage volume copy vm1 fast/vm2",
             "storage volume copy vm1@monday vm2",
             "storage volume copy golden@v1 secret --encrypt --new-key-file FILE"
-        )
-        {
-            name,
-            target,
-            snapshots,
-            PassphraseOptions.Encrypt,
-            PassphraseOptions.KeyFile,
-            PassphraseOptions.NewKeyFile,
-            PassphraseOptions.Sparse,
-            JobCalls.Detach,
-        }.Does(
+        );
+        var name = verb.Argument<string>("VOLUME", "The volume, which may be in use, or VOLUME@SNAPSHOT.");
+        var target = verb.Argument<string>("NEW", "The copy; POOL/NAME for another pool.");
+        var snapshots = verb.Option<bool>("--with-snapshots", "Copy its snapshots too.");
+        verb.Add(PassphraseOptions.Encrypt);
+        verb.Add(PassphraseOptions.KeyFile);
+        verb.Add(PassphraseOptions.NewKeyFile);
+        verb.Add(PassphraseOptions.Sparse);
+        verb.Add(JobCalls.Detach);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string from = VolumeOutput.Shown(run.Get(name));

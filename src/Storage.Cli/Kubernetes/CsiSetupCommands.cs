@@ -85,15 +85,13 @@ internal static class CsiSetupCommands
 
     public static Verb CopyIdentity()
     {
-        var secret = new Argument<string>("SECRET") { Description = "The folder at which the Secret is mounted." };
-        return new Verb(
+        var verb = new Verb(
             "copy-identity",
             "Copies the identity of a Secret to --data, where it can be renewed. The driver's pods run this first.",
             "storage csi copy-identity /secret --data /var/lib/storage/identity"
-        )
-        {
-            secret,
-        }.Does(
+        );
+        var secret = verb.Argument<string>("SECRET", "The folder at which the Secret is mounted.");
+        return verb.Does(
             (run, _) =>
             {
                 string folder = run.Data ?? throw new OperatorException("name a writable folder with --data.");

@@ -17,21 +17,18 @@ internal static class AgentCommands
 
     public static Verb Agent()
     {
-        var name = new Option<string?>("--name")
-        {
-            Description = "Its name, which no other hypervisor of the cluster has. Default: the host's name.",
-            HelpName = "NAME",
-        };
         var verb = new Verb(
             "agent",
             "Freezes this machine's guests when a snapshot or backup asks for it. It runs in the foreground; "
                 + "storage-libvirt.service starts it.",
             "storage libvirt agent"
-        )
-        {
-            name,
-            s_connect,
-        };
+        );
+        var name = verb.Option<string?>(
+            "--name",
+            "Its name, which no other hypervisor of the cluster has. Default: the host's name.",
+            "NAME"
+        );
+        verb.Add(s_connect);
         verb.IsDaemon = true;
         return verb.Does(
             (run, _) =>
@@ -49,35 +46,26 @@ internal static class AgentCommands
 
     public static Verb Hold()
     {
-        var guest = new Argument<Guid>("UUID") { Description = "The guest." };
         var verb = new Verb(
             "hold",
             "Freezes one guest, and thaws it when its input ends. The agent starts this by itself.",
             "storage libvirt hold 6f1c0c5e-3c5b-4d0e-9d56-0c2f6f0a7b11"
-        )
-        {
-            guest,
-            s_connect,
-        };
+        );
+        var guest = verb.Argument<Guid>("UUID", "The guest.");
+        verb.Add(s_connect);
         (verb.IsDaemon, verb.Hidden) = (true, true);
         return verb.Does((run, _) => HoldProgram.RunAsync(run.Get(s_connect)!, run.Get(guest), ServiceCalls.Warn));
     }
 
     public static Verb Thaw()
     {
-        var guest = new Argument<Guid?>("UUID")
-        {
-            Description = "Only the guest with this UUID.",
-            DefaultValueFactory = _ => null,
-        };
-        return new Verb(
+        var verb = new Verb(
             "thaw",
             "Thaws the guests that a killed agent has left frozen, and no others. It needs no cluster.",
             "storage libvirt thaw"
-        )
-        {
-            guest,
-            s_connect,
-        }.Does((run, _) => HoldProgram.RecoverAsync(run.Get(s_connect)!, run.Get(guest), ServiceCalls.Warn));
+        );
+        var guest = verb.Argument<Guid?>("UUID", "Only the guest with this UUID.", byDefault: _ => null);
+        verb.Add(s_connect);
+        return verb.Does((run, _) => HoldProgram.RecoverAsync(run.Get(s_connect)!, run.Get(guest), ServiceCalls.Warn));
     }
 }

@@ -10,33 +10,26 @@ internal static class LibvirtDiskCommands
 {
     public static Verb Attach()
     {
-        Argument<string> guest = Guest();
-        var volume = new Argument<string>("VOLUME") { Description = "The volume, or VOLUME@SNAPSHOT." };
-        var vhost = new Option<bool>("--vhost")
-        {
-            Description = "Use vhost-user. This is the default wherever the guest's memory is or can be shared.",
-        };
-        var nbd = new Option<bool>("--nbd") { Description = "Use NBD, which needs no shared memory." };
-        var readOnly = new Option<bool>("--read-only") { Description = "The guest may only read, and so may others." };
-        var target = new Option<string?>("--target")
-        {
-            HelpName = "DEVICE",
-            Description = "vda, vdb, … for a virtio disk; sda, sdb, … for a SCSI disk. Default: the first free vd….",
-        };
-        return new Verb(
+        var verb = new Verb(
             "attach",
             "Gives a running or stopped guest a volume as a disk, for good.",
             "storage libvirt attach web vm1",
             "storage libvirt attach web images --read-only --nbd"
-        )
-        {
-            guest,
-            volume,
-            vhost,
-            nbd,
-            readOnly,
-            target,
-        }.Does(
+        );
+        var guest = verb.Takes(Guest());
+        var volume = verb.Argument<string>("VOLUME", "The volume, or VOLUME@SNAPSHOT.");
+        var vhost = verb.Option<bool>(
+            "--vhost",
+            "Use vhost-user. This is the default wherever the guest's memory is or can be shared."
+        );
+        var nbd = verb.Option<bool>("--nbd", "Use NBD, which needs no shared memory.");
+        var readOnly = verb.Option<bool>("--read-only", "The guest may only read, and so may others.");
+        var target = verb.Option<string?>(
+            "--target",
+            "vda, vdb, … for a virtio disk; sda, sdb, … for a SCSI disk. Default: the first free vd….",
+            "DEVICE"
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new DiskRequest(run.Get(guest), run.Get(volume))
@@ -64,17 +57,14 @@ internal static class LibvirtDiskCommands
 
     public static Verb Detach()
     {
-        Argument<string> guest = Guest();
-        var volume = new Argument<string>("VOLUME") { Description = "The volume, or its device, such as vdb." };
-        return new Verb(
+        var verb = new Verb(
             "detach",
             "Takes a disk from a running or stopped guest. The volume keeps its data.",
             "storage libvirt detach web vm1"
-        )
-        {
-            guest,
-            volume,
-        }.Does(
+        );
+        var guest = verb.Takes(Guest());
+        var volume = verb.Argument<string>("VOLUME", "The volume, or its device, such as vdb.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 LibvirtSetup setup = SetupOf(run, changes: true);
@@ -92,16 +82,14 @@ internal static class LibvirtDiskCommands
 
     public static Verb List()
     {
-        Argument<string> guest = Guest();
-        guest.Arity = ArgumentArity.ZeroOrOne;
-        return new Verb(
+        var verb = new Verb(
             "ls",
             "The volumes of this machine's guests, and where they are attached.",
             "storage libvirt ls"
-        )
-        {
-            guest,
-        }.Does(
+        );
+        var guest = verb.Takes(Guest());
+        guest.Arity = ArgumentArity.ZeroOrOne;
+        return verb.Does(
             async (run, cancellation) =>
             {
                 LibvirtSetup setup = SetupOf(run, changes: false);

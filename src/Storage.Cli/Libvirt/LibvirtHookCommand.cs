@@ -10,24 +10,19 @@ internal static class LibvirtHookCommand
 {
     public static Verb Build()
     {
-        var operation = new Argument<string>("OPERATION")
-        {
-            Description =
-                "libvirt's migrate, restore, prepare or release, with the guest's XML as the input; or catch-up.",
-        };
-        operation.AcceptOnlyFromAmong("migrate", "restore", "prepare", "release", "catch-up");
-        var reason = new Option<string?>("--reason") { HelpName = "TEXT", Description = "Why the guest has stopped." };
-        var libvirt = new Option<int>("--libvirt") { HelpName = "PID", Description = "The libvirt that calls." };
-        return new Verb(
+        var verb = new Verb(
             "hook",
             "What libvirt runs when a guest starts, stops or arrives. 'catch-up' makes up for missed detaches.",
             "storage libvirt hook catch-up"
-        )
-        {
-            operation,
-            reason,
-            libvirt,
-        }.Does(
+        );
+        var operation = verb.Argument<string>(
+            "OPERATION",
+            "libvirt's migrate, restore, prepare or release, with the guest's XML as the input; or catch-up."
+        );
+        var reason = verb.Option<string?>("--reason", "Why the guest has stopped.", "TEXT");
+        var libvirt = verb.Option<int>("--libvirt", "The libvirt that calls.", "PID");
+        operation.AcceptOnlyFromAmong("migrate", "restore", "prepare", "release", "catch-up");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 LibvirtHook hook = LibvirtSetup.Read().OpenHook(SystemLog.Write);

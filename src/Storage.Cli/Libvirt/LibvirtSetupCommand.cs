@@ -11,36 +11,31 @@ internal static class LibvirtSetupCommand
 {
     public static Verb Build()
     {
-        var wait = new Option<string?>("--wait")
-        {
-            HelpName = "TIME",
-            Description = "How long a guest's start waits for the gateway and the cluster, 10s to 1d; default 30m.",
-        };
-        var gateway = new Option<string?>("--gateway")
-        {
-            HelpName = "HOST[:PORT]",
-            Description = "The gateway of NBD disks. Default: that of this machine, or else the first that is up.",
-        };
-        var node = new Option<string?>("--node")
-        {
-            HelpName = "NAME",
-            Description = "Without a gateway on this machine: how others know it. Default: by its identity.",
-        };
-        var undo = new Option<bool>("--undo") { Description = "Remove all that the setup has added." };
-        return new Verb(
+        var verb = new Verb(
             "setup",
             "Installs libvirt's hook, and lets QEMU reach the gateway. It says what it changes, and may be repeated.",
             "storage libvirt setup",
             "storage libvirt setup --wait 2h",
             "storage libvirt setup --undo"
-        )
-        {
-            wait,
-            VhostCommands.ApiSocket,
-            gateway,
-            node,
-            undo,
-        }.Does(
+        );
+        var wait = verb.Option<string?>(
+            "--wait",
+            "How long a guest's start waits for the gateway and the cluster, 10s to 1d; default 30m.",
+            "TIME"
+        );
+        verb.Add(VhostCommands.ApiSocket);
+        var gateway = verb.Option<string?>(
+            "--gateway",
+            "The gateway of NBD disks. Default: that of this machine, or else the first that is up.",
+            "HOST[:PORT]"
+        );
+        var node = verb.Option<string?>(
+            "--node",
+            "Without a gateway on this machine: how others know it. Default: by its identity.",
+            "NAME"
+        );
+        var undo = verb.Option<bool>("--undo", "Remove all that the setup has added.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new SetupRequest

@@ -115,12 +115,9 @@ internal static class LocalCommands
         Func<DaemonControl, string[], CancellationToken, Task> act
     )
     {
-        var names = new Argument<string[]>("NAME")
-        {
-            Description = "Daemons, as in osd.1.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return new Verb(name, description, $"storage daemon {name} osd.1") { names }.Does(
+        var verb = new Verb(name, description, $"storage daemon {name} osd.1");
+        var names = verb.Argument<string[]>("NAME", "Daemons, as in osd.1.", ArgumentArity.OneOrMore);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (name != "start" && !run.Cluster.SingleProcess)
@@ -135,62 +132,48 @@ internal static class LocalCommands
 
     private static Verb Up()
     {
-        var portBase = new Option<int?>("--port-base")
-        {
-            Description = $"First of the ports; default {PortLayout.DefaultPortBase}.",
-        };
-        var monitors = new Option<int?>("--mons") { Description = "Monitors; default 3." };
-        var osds = new Option<int?>("--osds") { Description = "OSDs; default 3, or one for each shard." };
-        var redundancy = new Option<string?>("--redundancy")
-        {
-            Description = "An erasure code for a new cluster's volumes and objects, as in 4+2; default 3 copies.",
-            HelpName = "K+M",
-        };
-        var classes = new Option<string?>("--classes")
-        {
-            Description = "In place of --osds: so many OSDs of each device class, as in ssd:3,hdd:6; default all ssd.",
-            HelpName = "CLASS:N,…",
-        };
-        var size = new Option<string?>("--osd-size")
-        {
-            Description = "Size of each OSD's block file; default 8 GiB, less on a small disk.",
-        };
-        var gateways = new Option<int?>("--gateways")
-        {
-            Description = "Block gateways, each a path to the targets of iSCSI and NVMe/TCP; default 1.",
-        };
-        var announce = new Option<string?>("--announce")
-        {
-            Description = "For each block gateway, the address that iSCSI and NVMe hosts are told, as behind a NAT.",
-            HelpName = "IP,…",
-        };
-        var noFaults = new Option<bool>("--no-fault-injection")
-        {
-            Description = "A new cluster's daemons take no faults from 'storage fault'.",
-        };
-        var single = new Option<bool>("--single-process")
-        {
-            Description = "Run all daemons in one process from now on: the fastest way on a small machine.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "up",
             "Starts a local cluster, making it first if the folder is new.",
             "storage cluster up --data /tmp/c1 --port-base 20000",
             "storage cluster up --data /tmp/c1 --redundancy 4+2",
             "storage cluster up --data /tmp/c1 --single-process"
-        )
-        {
-            portBase,
-            monitors,
-            osds,
-            classes,
-            redundancy,
-            size,
-            gateways,
-            announce,
-            noFaults,
-            single,
-        }.Does(
+        );
+        var portBase = verb.Option<int?>("--port-base", $"First of the ports; default {PortLayout.DefaultPortBase}.");
+        var monitors = verb.Option<int?>("--mons", "Monitors; default 3.");
+        var osds = verb.Option<int?>("--osds", "OSDs; default 3, or one for each shard.");
+        var classes = verb.Option<string?>(
+            "--classes",
+            "In place of --osds: so many OSDs of each device class, as in ssd:3,hdd:6; default all ssd.",
+            "CLASS:N,…"
+        );
+        var redundancy = verb.Option<string?>(
+            "--redundancy",
+            "An erasure code for a new cluster's volumes and objects, as in 4+2; default 3 copies.",
+            "K+M"
+        );
+        var size = verb.Option<string?>(
+            "--osd-size",
+            "Size of each OSD's block file; default 8 GiB, less on a small disk."
+        );
+        var gateways = verb.Option<int?>(
+            "--gateways",
+            "Block gateways, each a path to the targets of iSCSI and NVMe/TCP; default 1."
+        );
+        var announce = verb.Option<string?>(
+            "--announce",
+            "For each block gateway, the address that iSCSI and NVMe hosts are told, as behind a NAT.",
+            "IP,…"
+        );
+        var noFaults = verb.Option<bool>(
+            "--no-fault-injection",
+            "A new cluster's daemons take no faults from 'storage fault'."
+        );
+        var single = verb.Option<bool>(
+            "--single-process",
+            "Run all daemons in one process from now on: the fastest way on a small machine."
+        );
+        return verb.Does(
             (run, cancellation) =>
             {
                 string folder = ClusterFile.FindFolder(run.Data);

@@ -15,29 +15,30 @@ internal static class AuditCommands
 
     private static Verb List()
     {
-        var text = new Argument<string?>("TEXT")
-        {
-            Description = "A part of a command or of one of its calls, such as 'pool rm' or a volume's name.",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        var who = new Option<string?>("--who") { Description = "An identity, a person's login, or s3:USER." };
-        var from = new Option<string?>("--from") { Description = "The caller's IP address." };
-        var face = new Option<string?>("--face")
-        {
-            Description = "The way by which the request came; 'admin' lists the calls that the monitors have seen.",
-        };
-        var result = new Option<string?>("--result") { Description = "How it has ended." };
-        var since = new Option<string?>("--since") { Description = "A moment, or a time before now such as 2h." };
-        var until = new Option<string?>("--until") { Description = "The same, for the end." };
-        var limit = new Option<uint>("--limit")
-        {
-            Description = "How many of the newest entries; 0 for all.",
-            DefaultValueFactory = _ => 100,
-        };
-        var calls = new Option<bool>("--calls")
-        {
-            Description = "Show below each command what the monitors have seen it do.",
-        };
+        var verb = new Verb(
+            "ls",
+            "The newest entries of the audit log, oldest first.",
+            "storage audit ls vm1",
+            "storage audit ls 'pool rm' --calls",
+            "storage audit ls --result refused --since 2h",
+            "storage audit ls --who s3:alice --limit 0 --json"
+        );
+        var text = verb.Argument<string?>(
+            "TEXT",
+            "A part of a command or of one of its calls, such as 'pool rm' or a volume's name.",
+            ArgumentArity.ZeroOrOne
+        );
+        var who = verb.Option<string?>("--who", "An identity, a person's login, or s3:USER.");
+        var from = verb.Option<string?>("--from", "The caller's IP address.");
+        var face = verb.Option<string?>(
+            "--face",
+            "The way by which the request came; 'admin' lists the calls that the monitors have seen."
+        );
+        var result = verb.Option<string?>("--result", "How it has ended.");
+        var since = verb.Option<string?>("--since", "A moment, or a time before now such as 2h.");
+        var until = verb.Option<string?>("--until", "The same, for the end.");
+        var limit = verb.Option<uint>("--limit", "How many of the newest entries; 0 for all.", byDefault: _ => 100);
+        var calls = verb.Option<bool>("--calls", "Show below each command what the monitors have seen it do.");
         face.AcceptOnlyFromAmong(
             "admin",
             "command",
@@ -52,25 +53,7 @@ internal static class AuditCommands
             "daemon"
         );
         result.AcceptOnlyFromAmong([.. AuditResults.All, AuditResults.Unfinished]);
-        return new Verb(
-            "ls",
-            "The newest entries of the audit log, oldest first.",
-            "storage audit ls vm1",
-            "storage audit ls 'pool rm' --calls",
-            "storage audit ls --result refused --since 2h",
-            "storage audit ls --who s3:alice --limit 0 --json"
-        )
-        {
-            text,
-            who,
-            from,
-            face,
-            result,
-            since,
-            until,
-            limit,
-            calls,
-        }.Does(
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new AuditListRequest

@@ -12,24 +12,20 @@ internal static class LoginAddCommands
 {
     public static Verb Oidc()
     {
-        Option<string?> client = Text("--client-id", "ID", "What the provider calls the dashboard."),
-            claim = Text("--groups-claim", "CLAIM", "The claim with the groups, or a path with dots. Default: groups.");
-        Option<string[]> scopes = Several("--scope", "SCOPE", "Replaces profile, email, groups and offline_access.");
-        var consent = new Option<bool>("--ask-consent")
-        {
-            Description = "Have people consent at each login. Some providers give a refresh token only then.",
-        };
         var verb = new Verb(
             "add-oidc",
             "Adds a provider of OpenID Connect.",
             "storage login add-oidc sso https://id.example.org/realms/main --client-id storage --secret-file secret"
-        )
-        {
-            client,
-            claim,
-            scopes,
-            consent,
-        };
+        );
+        var client = verb.Takes(Text("--client-id", "ID", "What the provider calls the dashboard."));
+        var claim = verb.Takes(
+            Text("--groups-claim", "CLAIM", "The claim with the groups, or a path with dots. Default: groups.")
+        );
+        var scopes = verb.Takes(Several("--scope", "SCOPE", "Replaces profile, email, groups and offline_access."));
+        var consent = verb.Option<bool>(
+            "--ask-consent",
+            "Have people consent at each login. Some providers give a refresh token only then."
+        );
         return Complete(verb, "The issuer.", "the client's secret", run => new LoginProvider
         {
             Oidc = new OidcSettings
@@ -44,33 +40,27 @@ internal static class LoginAddCommands
 
     public static Verb Ldap()
     {
-        Option<string?> bind = Text("--bind-dn", "DN", "Who searches the directory. Default: an anonymous client."),
-            users = Text("--user-base", "DN", "Where people are searched."),
-            userFilter = Text(
-                "--user-filter",
-                "FILTER",
-                "Finds {user}. Default: by uid, sAMAccountName or userPrincipalName."
-            ),
-            groups = Text("--group-base", "DN", "Where groups are searched. Default: read the person's memberOf."),
-            groupFilter = Text(
-                "--group-filter",
-                "FILTER",
-                "Finds the groups of {dn} or {user}. Default: by member, uniqueMember or memberUid."
-            );
-        var plain = new Option<bool>("--plain-text") { Description = "Send passwords to ldap:// without StartTLS." };
         var verb = new Verb(
             "add-ldap",
             "Adds an LDAP directory, such as Active Directory.",
             "storage login add-ldap corp ldaps://dc.example.org --user-base dc=example,dc=org --ca-file ca.pem"
-        )
-        {
-            bind,
-            users,
-            userFilter,
-            groups,
-            groupFilter,
-            plain,
-        };
+        );
+        var bind = verb.Takes(Text("--bind-dn", "DN", "Who searches the directory. Default: an anonymous client."));
+        var users = verb.Takes(Text("--user-base", "DN", "Where people are searched."));
+        var userFilter = verb.Takes(
+            Text("--user-filter", "FILTER", "Finds {user}. Default: by uid, sAMAccountName or userPrincipalName.")
+        );
+        var groups = verb.Takes(
+            Text("--group-base", "DN", "Where groups are searched. Default: read the person's memberOf.")
+        );
+        var groupFilter = verb.Takes(
+            Text(
+                "--group-filter",
+                "FILTER",
+                "Finds the groups of {dn} or {user}. Default: by member, uniqueMember or memberUid."
+            )
+        );
+        var plain = verb.Option<bool>("--plain-text", "Send passwords to ldap:// without StartTLS.");
         return Complete(
             verb,
             "The server, with ldaps:// or ldap://.",

@@ -65,13 +65,10 @@ internal static class LoginCommands
 
     private static Verb Test()
     {
-        Argument<string> provider = Provider();
-        Option<string?> user = Text("--user", "NAME", "For LDAP: also look this user up, and list the groups.");
-        return new Verb("test", "Has a monitor try a provider.", "storage login test corp --user anna")
-        {
-            provider,
-            user,
-        }.Does(
+        var verb = new Verb("test", "Has a monitor try a provider.", "storage login test corp --user anna");
+        var provider = verb.Takes(Provider());
+        var user = verb.Takes(Text("--user", "NAME", "For LDAP: also look this user up, and list the groups."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new LoginProviderTestRequest { Name = run.Get(provider), User = run.Get(user) ?? "" };
@@ -83,26 +80,19 @@ internal static class LoginCommands
 
     private static Verb Map()
     {
-        Argument<string> provider = Provider(),
-            group = Group();
-        Option<string?> role = Text("--role", "ROLE", "viewer, operator or admin.");
-        Option<string[]> namespaces = Several("--namespace", "POOL/NAME", "Members manage the volumes in it."),
-            accounts = Several("--s3-account", "USER", "Members get temporary keys of this S3 user."),
-            allow = Several("--allow", "CAPABILITY", "Any other capability, as for 'auth create'.");
-        return new Verb(
+        var verb = new Verb(
             "map",
             "Says what a group's members get, in place of what the group has had.",
             "storage login map sso storage-admins --role admin",
             "storage login map sso acme --namespace volumes/acme --s3-account acme"
-        )
-        {
-            provider,
-            group,
-            role,
-            namespaces,
-            accounts,
-            allow,
-        }.Does(
+        );
+        var provider = verb.Takes(Provider());
+        var group = verb.Takes(Group());
+        var role = verb.Takes(Text("--role", "ROLE", "viewer, operator or admin."));
+        var namespaces = verb.Takes(Several("--namespace", "POOL/NAME", "Members manage the volumes in it."));
+        var accounts = verb.Takes(Several("--s3-account", "USER", "Members get temporary keys of this S3 user."));
+        var allow = verb.Takes(Several("--allow", "CAPABILITY", "Any other capability, as for 'auth create'."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var mapping = new LoginMapping { Provider = run.Get(provider), Group = run.Get(group) };
@@ -139,13 +129,14 @@ internal static class LoginCommands
 
     private static Verb Unmap()
     {
-        Argument<string> provider = Provider(),
-            group = Group();
-        return new Verb("unmap", "Takes from a group's members what it has given them.", "storage login unmap sso acme")
-        {
-            provider,
-            group,
-        }.Does(
+        var verb = new Verb(
+            "unmap",
+            "Takes from a group's members what it has given them.",
+            "storage login unmap sso acme"
+        );
+        var provider = verb.Takes(Provider());
+        var group = verb.Takes(Group());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new LoginUnmapRequest { Provider = run.Get(provider), Group = run.Get(group) };
@@ -159,15 +150,13 @@ internal static class LoginCommands
 
     private static Verb Remove()
     {
-        Argument<string> provider = Provider();
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes a provider and its mappings. Its people's logins, keys, jobs and schedules stop.",
             "storage login rm sso"
-        )
-        {
-            provider,
-        }.Does(
+        );
+        var provider = verb.Takes(Provider());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new LoginProviderRemoveRequest { Name = run.Get(provider) };

@@ -17,29 +17,25 @@ internal static class MonitoringCommands
 
     private static Verb Export()
     {
-        var folder = new Argument<string>("DIR")
-        {
-            Description = "Where the files go; those of an earlier export are replaced, unless they were changed.",
-        };
-        var identity = new Option<string?>("--identity")
-        {
-            Description = "Of a secure cluster: the folder of Prometheus's identity; default DIR/prometheus.",
-            HelpName = "DIR",
-        };
-        var force = new Option<bool>("--force")
-        {
-            Description = "Replace other files of the same names too, and keep a copy of each as NAME.N.bak.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "export",
             "Writes Prometheus's configuration, alert rules, and three dashboards for Grafana.",
             "storage monitoring export monitoring"
-        )
-        {
-            folder,
-            identity,
-            force,
-        }.Does(
+        );
+        var folder = verb.Argument<string>(
+            "DIR",
+            "Where the files go; those of an earlier export are replaced, unless they were changed."
+        );
+        var identity = verb.Option<string?>(
+            "--identity",
+            "Of a secure cluster: the folder of Prometheus's identity; default DIR/prometheus.",
+            "DIR"
+        );
+        var force = verb.Option<bool>(
+            "--force",
+            "Replace other files of the same names too, and keep a copy of each as NAME.N.bak."
+        );
+        return verb.Does(
             (run, _) =>
             {
                 string[] monitors = [.. DashboardAccess.AddressesOf(run.Cluster).Order()];
@@ -80,26 +76,19 @@ internal static class MonitoringCommands
 
     private static Verb User()
     {
-        var name = new Argument<string>("NAME")
-        {
-            Description = "The user; to 'auth ls' and 'auth rm' it is user.NAME.",
-        };
-        var role = new Option<string?>("--role")
-        {
-            Description =
-                "A viewer, the default for a new user, only looks. An operator also manages OSDs, volumes and buckets. "
-                + "An admin also manages users, keys and settings.",
-        };
-        role.AcceptOnlyFromAmong(DashboardRoles.Viewer, DashboardRoles.Operator, DashboardRoles.Admin);
-        return new Verb(
+        var verb = new Verb(
             "user",
             "Makes a user, or gives one a new password, and prints that once.",
             "storage dashboard user alice --role operator"
-        )
-        {
-            name,
-            role,
-        }.Does(
+        );
+        var name = verb.Argument<string>("NAME", "The user; to 'auth ls' and 'auth rm' it is user.NAME.");
+        var role = verb.Option<string?>(
+            "--role",
+            "A viewer, the default for a new user, only looks. An operator also manages OSDs, volumes and buckets. "
+                + "An admin also manages users, keys and settings."
+        );
+        role.AcceptOnlyFromAmong(DashboardRoles.Viewer, DashboardRoles.Operator, DashboardRoles.Admin);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 DashboardPassword set = await DashboardAccess.SetAndKeepAsync(

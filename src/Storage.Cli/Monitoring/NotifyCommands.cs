@@ -24,77 +24,59 @@ internal static class NotifyCommands
 
     private static Verb Add()
     {
-        Argument<string> name = Name();
-        var mail = new Option<string[]>("--mail")
-        {
-            Description = "Send mail there; may be repeated.",
-            HelpName = "ADDRESS",
-        };
-        var replace = new Option<bool>("--replace") { Description = "Change the receiver if its name is taken." };
-        Option<string?> webhook = Text("--webhook", "URL", "Post each message there."),
-            format = Text(
-                "--format",
-                "FORMAT",
-                "json, slack, teams, ntfy or alertmanager. Default: by the URL's host, else json."
-            ),
-            heartbeat = Text(
-                "--heartbeat",
-                "URL",
-                "Call this URL while the monitors have a quorum, so that its silence can alarm you."
-            ),
-            every = Text("--every", "TIME", "Between heartbeats. Default: 1m."),
-            smtp = Text("--smtp", "HOST[:PORT]", "The mail server. Default: each monitor's own host."),
-            from = Text(
-                "--from",
-                "ADDRESS",
-                "The sender. Default: the user if that is an address, else the first recipient."
-            ),
-            user = Text("--smtp-user", "USER", "Log in at the mail server."),
-            secret = Text(
-                "--secret-file",
-                "FILE",
-                "Holds that user's password, or a webhook's bearer token; - for standard input."
-            ),
-            tls = Text(
-                "--tls",
-                "MODE",
-                "For mail: starttls, implicit or none. Default: none on loopback, implicit on port 465, else starttls."
-            ),
-            authority = Text(
-                "--ca-file",
-                "FILE",
-                "The server's authorities, as PEM. Default: those of each monitor's host."
-            ),
-            severity = Text(
-                "--min-severity",
-                "LEVEL",
-                "critical: send only errors and what harms clients. Default: warning."
-            ),
-            label = Text("--label", "TEXT", "What messages call this cluster.");
-        return new Verb(
+        var verb = new Verb(
             "add",
             "Adds a receiver: a webhook, mail addresses or a heartbeat.",
             "storage notify add chat --webhook https://hooks.slack.com/services/T0/B0/XXXX",
             "storage notify add ops --mail ops@example.org --smtp mail.example.org --label Berlin",
             "storage notify add alive --heartbeat https://watch.example.org/ping/storage"
-        )
-        {
-            name,
-            webhook,
-            format,
-            mail,
-            smtp,
-            from,
-            user,
-            secret,
-            tls,
-            heartbeat,
-            every,
-            authority,
-            severity,
-            label,
-            replace,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        var webhook = verb.Takes(Text("--webhook", "URL", "Post each message there."));
+        var format = verb.Takes(
+            Text(
+                "--format",
+                "FORMAT",
+                "json, slack, teams, ntfy or alertmanager. Default: by the URL's host, else json."
+            )
+        );
+        var mail = verb.Option<string[]>("--mail", "Send mail there; may be repeated.", "ADDRESS");
+        var smtp = verb.Takes(Text("--smtp", "HOST[:PORT]", "The mail server. Default: each monitor's own host."));
+        var from = verb.Takes(
+            Text("--from", "ADDRESS", "The sender. Default: the user if that is an address, else the first recipient.")
+        );
+        var user = verb.Takes(Text("--smtp-user", "USER", "Log in at the mail server."));
+        var secret = verb.Takes(
+            Text(
+                "--secret-file",
+                "FILE",
+                "Holds that user's password, or a webhook's bearer token; - for standard input."
+            )
+        );
+        var tls = verb.Takes(
+            Text(
+                "--tls",
+                "MODE",
+                "For mail: starttls, implicit or none. Default: none on loopback, implicit on port 465, else starttls."
+            )
+        );
+        var heartbeat = verb.Takes(
+            Text(
+                "--heartbeat",
+                "URL",
+                "Call this URL while the monitors have a quorum, so that its silence can alarm you."
+            )
+        );
+        var every = verb.Takes(Text("--every", "TIME", "Between heartbeats. Default: 1m."));
+        var authority = verb.Takes(
+            Text("--ca-file", "FILE", "The server's authorities, as PEM. Default: those of each monitor's host.")
+        );
+        var severity = verb.Takes(
+            Text("--min-severity", "LEVEL", "critical: send only errors and what harms clients. Default: warning.")
+        );
+        var label = verb.Takes(Text("--label", "TEXT", "What messages call this cluster."));
+        var replace = verb.Option<bool>("--replace", "Change the receiver if its name is taken.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 Receiver receiver = new ReceiverChoices(run.Get(name))
@@ -152,15 +134,13 @@ internal static class NotifyCommands
 
     private static Verb Test()
     {
-        Argument<string> name = Name();
-        return new Verb(
+        var verb = new Verb(
             "test",
             "Has every monitor send a test. Exit code 1 unless the receiver takes them all.",
             "storage notify test ops"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await ReceiverTrial.RunAsync(run.Cluster, run.Admin, run.Get(name), cancellation);
@@ -171,11 +151,9 @@ internal static class NotifyCommands
 
     private static Verb Remove()
     {
-        Argument<string> name = Name();
-        return new Verb("rm", "Removes a receiver, and the messages that wait for it.", "storage notify rm ops")
-        {
-            name,
-        }.Does(
+        var verb = new Verb("rm", "Removes a receiver, and the messages that wait for it.", "storage notify rm ops");
+        var name = verb.Takes(Name());
+        return verb.Does(
             async (run, cancellation) =>
                 run.Print(
                     await run.Admin.NotifyRemoveAsync(

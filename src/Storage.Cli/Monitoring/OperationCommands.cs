@@ -12,21 +12,16 @@ internal static class OperationCommands
 
     private static Verb Slow()
     {
-        var age = new Option<string>("--older-than")
-        {
-            Description = "What counts as slow, up to 1d.",
-            HelpName = "TIME",
-            DefaultValueFactory = _ => "100ms",
-        };
-        return new Verb(
+        var verb = new Verb(
             "slow",
             "Operations that wait now, each with its stage and the disks that it waits for. Live on a terminal.",
             "storage ops slow",
             "storage ops slow --older-than 1s --json"
-        )
-        {
-            age,
-        }.Does(
+        );
+        var age = verb.Option<string>("--older-than", "What counts as slow, up to 1d.", "TIME", byDefault: _ =>
+            "100ms"
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new SlowOpsRequest

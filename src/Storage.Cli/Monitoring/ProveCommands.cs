@@ -25,12 +25,15 @@ internal static class ProveCommands
     private static Verb Of(ProofSubject subject, string example, string description)
     {
         string kind = subject.ToString().ToLowerInvariant();
-        var name = new Argument<string>(kind.ToUpperInvariant()) { Description = $"The {kind}." };
-        return new Verb(kind, description, $"storage prove {kind} {example}", $"storage prove {kind} {example} --now")
-        {
-            name,
-            s_now,
-        }.Does(
+        var verb = new Verb(
+            kind,
+            description,
+            $"storage prove {kind} {example}",
+            $"storage prove {kind} {example} --now"
+        );
+        var name = verb.Argument<string>(kind.ToUpperInvariant(), $"The {kind}.");
+        verb.Add(s_now);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ProofReport report = await run.CallAsync(
@@ -49,16 +52,14 @@ internal static class ProveCommands
 
     private static Verb Receipts()
     {
-        var group = new Argument<string>("PG") { Description = "The PG, as in 1.2a." };
-        return new Verb(
+        var verb = new Verb(
             "pg",
             "A PG's newest comparisons (receipts), each chained to the one before. Exit code 1 if there is a gap, or "
                 + "if the PG has lost data.",
             "storage prove pg 1.2a"
-        )
-        {
-            group,
-        }.Does(
+        );
+        var group = verb.Argument<string>("PG", "The PG, as in 1.2a.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 IReadOnlyList<PgReceipt> receipts = await run.CallAsync(

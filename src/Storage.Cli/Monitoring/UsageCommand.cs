@@ -15,24 +15,21 @@ internal static class UsageCommand
 {
     public static Verb Build()
     {
-        var by = new Option<string>("--by")
-        {
-            Description = "What a row is. A tenant, or owner, is a user of S3, a pool's namespace, or a pool.",
-            DefaultValueFactory = _ => "tenant",
-        };
-        by.AcceptOnlyFromAmong("tenant", "owner", "volume", "bucket", "hour");
-        var csv = new Option<bool>("--csv") { Description = "Print CSV, with a line of names." };
-        return new Verb(
+        var verb = new Verb(
             "usage",
             "Space, requests and traffic of a month, with the running hour so far.",
             "storage usage",
             "storage usage --by tenant --month 2027-01 --csv"
-        )
-        {
-            by,
-            S3UsageCommand.Month,
-            csv,
-        }.Does(
+        );
+        var by = verb.Option<string>(
+            "--by",
+            "What a row is. A tenant, or owner, is a user of S3, a pool's namespace, or a pool.",
+            byDefault: _ => "tenant"
+        );
+        verb.Add(S3UsageCommand.Month);
+        var csv = verb.Option<bool>("--csv", "Print CSV, with a line of names.");
+        by.AcceptOnlyFromAmong("tenant", "owner", "volume", "bucket", "hour");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (run.Json && run.Get(csv))

@@ -86,21 +86,16 @@ internal static class AuthCommands
 
     private static Verb Rotate()
     {
-        var finish = new Option<bool>("--finish")
-        {
-            Description = "The new key is in use: the old one counts no longer.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "rotate",
             "Gives an identity a new key, the caller's own in its place. Both keys count until --finish.",
             "storage auth rotate vm-host-1 --out new",
             "storage auth rotate vm-host-1 --finish"
-        )
-        {
-            s_name,
-            s_out,
-            finish,
-        }.Does(
+        );
+        verb.Add(s_name);
+        verb.Add(s_out);
+        var finish = verb.Option<bool>("--finish", "The new key is in use: the old one counts no longer.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string name = run.Get(s_name);
@@ -178,16 +173,14 @@ internal static class AuthCommands
 
     private static Verb Remove()
     {
-        var sure = new Option<bool>("--yes-i-really-mean-it") { Description = "Also of a node whose OSDs are up." };
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Withdraws an identity, also from connections that are open.",
             "storage auth rm vm-host-1"
-        )
-        {
-            s_name,
-            sure,
-        }.Does(
+        );
+        verb.Add(s_name);
+        var sure = verb.Option<bool>("--yes-i-really-mean-it", "Also of a node whose OSDs are up.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new AuthNameRequest { Name = run.Get(s_name), Confirmed = run.Get(sure) };

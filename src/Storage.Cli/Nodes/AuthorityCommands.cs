@@ -71,19 +71,17 @@ internal static class AuthorityCommands
 
     private static Verb Begin()
     {
-        var file = new Option<string?>("--recovery-file")
-        {
-            Description = "Where the new authority's key is written; default ./storage-recovery-ID-NUMBER.pem.",
-            HelpName = "FILE",
-        };
-        return new Verb(
+        var verb = new Verb(
             "begin",
             "Step 1: makes a new authority, which the cluster trusts beside the old one.",
             "storage authority begin"
-        )
-        {
-            file,
-        }.Does(
+        );
+        var file = verb.Option<string?>(
+            "--recovery-file",
+            "Where the new authority's key is written; default ./storage-recovery-ID-NUMBER.pem.",
+            "FILE"
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 (ChangeReply reply, string path) = await StepsOf(run, cancellation).BeginAsync(run.Get(file));
@@ -97,16 +95,17 @@ internal static class AuthorityCommands
 
     private static Verb Step(string name, string help, Func<AuthorityReplacing, TimeSpan, bool, Task<ChangeReply>> take)
     {
-        var wait = new Option<string?>("--wait")
-        {
-            Description = "How long to wait for those who have not followed the step before; default 10s.",
-            HelpName = "TIME",
-        };
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Cut off those who have not followed by then, unless they run a monitor.",
-        };
-        return new Verb(name, help, $"storage authority {name}") { wait, sure }.Does(
+        var verb = new Verb(name, help, $"storage authority {name}");
+        var wait = verb.Option<string?>(
+            "--wait",
+            "How long to wait for those who have not followed the step before; default 10s.",
+            "TIME"
+        );
+        var sure = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Cut off those who have not followed by then, unless they run a monitor."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 TimeSpan patience = Durations.Parse(run.Get(wait) ?? "10s", warn: ServiceCalls.Warn);

@@ -16,21 +16,18 @@ internal static class DiskCommands
 
     private static Verb List()
     {
-        var measure = new Option<bool>("--measure")
-        {
-            Description = "Time synced writes of 4 KiB on each empty local disk, with the zeroes that it holds.",
-        };
-        var quiet = new Option<bool>("--no-measure") { Description = "Write nothing, which is the default." };
-        return new Verb(
+        var verb = new Verb(
             "ls",
             "Size, model and content of each disk; with --measure, how fast the empty ones sync.",
             "storage disk ls",
             "storage disk ls --measure"
-        )
-        {
-            measure,
-            quiet,
-        }.Does(
+        );
+        var measure = verb.Option<bool>(
+            "--measure",
+            "Time synced writes of 4 KiB on each empty local disk, with the zeroes that it holds."
+        );
+        var quiet = verb.Option<bool>("--no-measure", "Write nothing, which is the default.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 OsdDumpReply? osds = await TryListOsdsAsync(run, cancellation);

@@ -23,21 +23,19 @@ internal static class MaintenanceCommands
 
     public static Verb Remove()
     {
-        var cancel = new Option<bool>("--cancel")
-        {
-            Description = "Keep a node whose removal has begun: its OSDs get their weights and their data back.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Moves a node's data to the others, stops its daemons, and takes it out of the cluster. It may be dead.",
             "storage node rm host3",
             "storage node rm host3 --cancel"
-        )
-        {
-            s_host,
-            s_guests,
-            cancel,
-        }.Does(
+        );
+        verb.Add(s_host);
+        verb.Add(s_guests);
+        var cancel = verb.Option<bool>(
+            "--cancel",
+            "Keep a node whose removal has begun: its OSDs get their weights and their data back."
+        );
+        return verb.Does(
             (run, cancellation) => run.Get(cancel) ? CancelAsync(run, cancellation) : RemoveAsync(run, cancellation)
         );
     }
@@ -82,20 +80,18 @@ internal static class MaintenanceCommands
 
     public static Verb Readdress()
     {
-        var addresses = new Argument<string[]>("NODE=ADDRESS")
-        {
-            Description = "The new IP address of each node that has moved.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return new Verb(
+        var verb = new Verb(
             "readdress",
             "Gives a stopped cluster new addresses. Run the same line on every node, and in every client's folder.",
             "storage cluster readdress host1=10.2.0.11 host2=10.2.0.12 host3=10.2.0.13"
-        )
-        {
-            addresses,
-            Bind,
-        }.Does(
+        );
+        var addresses = verb.Argument<string[]>(
+            "NODE=ADDRESS",
+            "The new IP address of each node that has moved.",
+            ArgumentArity.OneOrMore
+        );
+        verb.Add(Bind);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 bool isComplete = await new Readdressing(run.Cluster, Report, cancellation).RunAsync(
@@ -151,25 +147,22 @@ internal static class MaintenanceCommands
 
     private static Verb Enter()
     {
-        var lower = new Option<bool>("--lower-min-size")
-        {
-            Description = "Let erasure-coded pools take writes without a spare shard until the maintenance ends.",
-        };
-        var wait = new Option<bool>("--let-clients-wait")
-        {
-            Description = "Also if reads or writes wait until the node is back, or the monitors lose their quorum.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "enter",
             "Checks that clients can do without a node, holds back healing for it, and stops its daemons.",
             "storage node maintenance enter host3"
-        )
-        {
-            s_host,
-            lower,
-            wait,
-            s_guests,
-        }.Does(
+        );
+        verb.Add(s_host);
+        var lower = verb.Option<bool>(
+            "--lower-min-size",
+            "Let erasure-coded pools take writes without a spare shard until the maintenance ends."
+        );
+        var wait = verb.Option<bool>(
+            "--let-clients-wait",
+            "Also if reads or writes wait until the node is back, or the monitors lose their quorum."
+        );
+        verb.Add(s_guests);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new MaintenanceEnterRequest
@@ -197,19 +190,17 @@ internal static class MaintenanceCommands
 
     private static Verb Exit()
     {
-        var now = new Option<bool>("--now")
-        {
-            Description = "Do not wait for the node. Its OSDs that are down are then marked out as usual.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "exit",
             "Waits until a node has caught up, and ends its maintenance. On that node it starts the daemons first.",
             "storage node maintenance exit host3"
-        )
-        {
-            s_host,
-            now,
-        }.Does(
+        );
+        verb.Add(s_host);
+        var now = verb.Option<bool>(
+            "--now",
+            "Do not wait for the node. Its OSDs that are down are then marked out as usual."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await new NodeMaintenance(run.Cluster, run.Admin, Report, cancellation).ExitAsync(

@@ -121,33 +121,20 @@ internal static class NodeCommands
 
     public static Verb Secure()
     {
-        var token = new Option<string?>("--token")
-        {
-            Description = "On each other machine: what the first one printed.",
-        };
-        var finish = new Option<bool>("--finish")
-        {
-            Description = "When all have identities: refuse plain text from now on.",
-        };
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Finish though OSDs or clients are cut off by it.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "secure",
             "Gives a running cluster identities and TLS, machine by machine, while its clients go on.",
             "storage cluster secure",
             "storage cluster secure --token TOKEN",
             "storage cluster secure --finish"
-        )
-        {
-            token,
-            finish,
-            sure,
-            Name,
-            Mode,
-            RecoveryFile,
-        }.Does(
+        );
+        var token = verb.Option<string?>("--token", "On each other machine: what the first one printed.");
+        var finish = verb.Option<bool>("--finish", "When all have identities: refuse plain text from now on.");
+        var sure = verb.Option<bool>("--yes-i-really-mean-it", "Finish though OSDs or clients are cut off by it.");
+        verb.Add(Name);
+        verb.Add(Mode);
+        verb.Add(RecoveryFile);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ClusterFile cluster = run.Cluster;

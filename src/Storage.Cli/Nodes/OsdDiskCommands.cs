@@ -32,41 +32,35 @@ internal static class OsdDiskCommands
 
     public static Verb Add()
     {
-        Argument<string[]> devices = Devices("Disks, partitions or logical volumes.");
-        var all = new Option<bool>("--all-empty") { Description = "Every whole local disk that is empty and unused." };
-        var deviceClass = new Option<string?>("--class", "--device-class")
-        {
-            Description = "For CRUSH rules; default hdd if it rotates, else ssd.",
-        };
-        var split = new Option<int>("--split")
-        {
-            Description =
-                $"OSDs on each disk, 1 to {DiskLayout.MostSplits}: an OSD is one thread, a fast NVMe feeds several.",
-            DefaultValueFactory = _ => 1,
-        };
-        var mayExist = new Option<bool>("--may-exist")
-        {
-            Description = "Succeed also if all the disks have their OSDs already, as scripts need it.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "add",
             "Makes OSDs of this node's disks, and starts them.",
             "storage osd add /dev/sdb --class ssd",
             "storage osd add --all-empty",
             "storage osd add /dev/sdb /dev/sdc --fast /dev/nvme0n1",
             "storage osd add /dev/nvme1n1 --split 4"
-        )
-        {
-            devices,
-            all,
-            deviceClass,
-            s_fast,
-            split,
-            s_databaseSize,
-            s_encrypt,
-            s_wipe,
-            mayExist,
-        }.Changes(
+        );
+        var devices = verb.Takes(Devices("Disks, partitions or logical volumes."));
+        var all = verb.Option<bool>("--all-empty", "Every whole local disk that is empty and unused.");
+        var deviceClass = verb.Option<string?>(
+            "--class",
+            "For CRUSH rules; default hdd if it rotates, else ssd.",
+            alias: "--device-class"
+        );
+        verb.Add(s_fast);
+        var split = verb.Option<int>(
+            "--split",
+            $"OSDs on each disk, 1 to {DiskLayout.MostSplits}: an OSD is one thread, a fast NVMe feeds several.",
+            byDefault: _ => 1
+        );
+        verb.Add(s_databaseSize);
+        verb.Add(s_encrypt);
+        verb.Add(s_wipe);
+        var mayExist = verb.Option<bool>(
+            "--may-exist",
+            "Succeed also if all the disks have their OSDs already, as scripts need it."
+        );
+        return verb.Changes(
             async (run, node) =>
             {
                 if (run.Get(all) == run.Get(devices).Length > 0 || (run.Get(all) && run.Get(s_wipe)))
@@ -125,22 +119,19 @@ internal static class OsdDiskCommands
 
     public static Verb Replace()
     {
-        Option<string> device = Device("The new disk; with --wipe also the OSD's own.");
-        Option<bool> sure = Sure("Also if PGs may need the old disk, or the new one is smaller.");
-        return new Verb(
+        var verb = new Verb(
             "replace",
             "Gives an OSD of this node a new disk. Number and weight stay, so no other data moves.",
             "storage osd replace 7 --device /dev/sdc"
-        )
-        {
-            s_osd,
-            device,
-            s_fast,
-            s_databaseSize,
-            s_encrypt,
-            s_wipe,
-            sure,
-        }.Changes(
+        );
+        verb.Add(s_osd);
+        var device = verb.Takes(Device("The new disk; with --wipe also the OSD's own."));
+        verb.Add(s_fast);
+        verb.Add(s_databaseSize);
+        verb.Add(s_encrypt);
+        verb.Add(s_wipe);
+        var sure = verb.Takes(Sure("Also if PGs may need the old disk, or the new one is smaller."));
+        return verb.Changes(
             async (run, node) =>
             {
                 int osd = OsdName.Parse(run.Get(s_osd));
@@ -165,31 +156,23 @@ internal static class OsdDiskCommands
 
     public static Verb ReplaceFast()
     {
-        var old = new Argument<string>("ID")
-        {
-            Description = "The old device, as 'storage health --detail' names it; needed if this node has several.",
-            DefaultValueFactory = _ => "",
-        };
-        Option<string> device = Device("The new fast device.");
-        var refill = new Option<bool>("--refill")
-        {
-            Description = "Read nothing from the old device, though it is there.",
-        };
-        Option<bool> sure = Sure("Also if PGs may need these OSDs.");
-        return new Verb(
+        var verb = new Verb(
             "replace-fast",
             "Gives all OSDs of a fast device a new one. If the old one is lost, they are filled again from the other "
                 + "copies. May be interrupted and repeated.",
             "storage osd replace-fast --device /dev/nvme1n1"
-        )
-        {
-            old,
-            device,
-            refill,
-            s_databaseSize,
-            s_wipe,
-            sure,
-        }.Changes(
+        );
+        var old = verb.Argument<string>(
+            "ID",
+            "The old device, as 'storage health --detail' names it; needed if this node has several.",
+            byDefault: _ => ""
+        );
+        var device = verb.Takes(Device("The new fast device."));
+        var refill = verb.Option<bool>("--refill", "Read nothing from the old device, though it is there.");
+        verb.Add(s_databaseSize);
+        verb.Add(s_wipe);
+        var sure = verb.Takes(Sure("Also if PGs may need these OSDs."));
+        return verb.Changes(
             async (run, node) =>
             {
                 List<(int Osd, bool IsRefilled)> done = await new OsdConversion(node, run.Get(sure)).ReplaceFastAsync(
@@ -227,22 +210,18 @@ internal static class OsdDiskCommands
 
     public static Verb Activate()
     {
-        Argument<string[]> devices = Devices("Disks that hold OSDs of this cluster.");
-        var all = new Option<bool>("--all") { Description = "Every disk here that holds an OSD of this cluster." };
-        Option<bool> sure = Sure("Also if pools cannot place all their copies once the OSDs are on this host.");
-        return new Verb(
+        var verb = new Verb(
             "activate",
             "Starts the OSDs of disks with their data, after a new installation or on another node. With only --data "
                 + "and an OSD's folder, it prepares that OSD's disks for its daemon, as the unit storage-disk@ does.",
             "storage osd activate --all",
             "storage osd activate /dev/sdb",
             "storage osd activate --data /var/lib/storage/osd.3"
-        )
-        {
-            devices,
-            all,
-            sure,
-        }.Does(
+        );
+        var devices = verb.Takes(Devices("Disks that hold OSDs of this cluster."));
+        var all = verb.Option<bool>("--all", "Every disk here that holds an OSD of this cluster.");
+        var sure = verb.Takes(Sure("Also if pools cannot place all their copies once the OSDs are on this host."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 bool isNamed = run.Get(devices).Length > 0;
@@ -264,16 +243,14 @@ internal static class OsdDiskCommands
 
     public static Verb Deactivate()
     {
-        Option<bool> sure = Sure("Also if PGs cannot do without it.");
-        return new Verb(
+        var verb = new Verb(
             "deactivate",
             "Stops an OSD and lets its disk go, so that another node can take it in with its data.",
             "storage osd deactivate 7"
-        )
-        {
-            s_osd,
-            sure,
-        }.Changes(
+        );
+        verb.Add(s_osd);
+        var sure = verb.Takes(Sure("Also if PGs cannot do without it."));
+        return verb.Changes(
             async (run, node) =>
             {
                 int osd = OsdName.Parse(run.Get(s_osd));
@@ -293,26 +270,23 @@ internal static class OsdDiskCommands
 
     public static Verb Convert()
     {
-        var drain = new Option<bool>("--drain")
-        {
-            Description = "Move its data to other OSDs first, so that no PG lacks a copy meanwhile.",
-        };
-        Option<bool> sure = Sure("Also if PGs may need it meanwhile.");
-        return new Verb(
+        var verb = new Verb(
             "convert",
             "Takes the database of an older OSD off the system disk. With --fast no data is copied; else the "
                 + "OSD's disk is emptied and filled again. May be interrupted and repeated.",
             "storage osd convert 7",
             "storage osd convert 7 --fast /dev/nvme0n1"
-        )
-        {
-            s_osd,
-            s_fast,
-            drain,
-            s_databaseSize,
-            s_wipe,
-            sure,
-        }.Changes(
+        );
+        verb.Add(s_osd);
+        verb.Add(s_fast);
+        var drain = verb.Option<bool>(
+            "--drain",
+            "Move its data to other OSDs first, so that no PG lacks a copy meanwhile."
+        );
+        verb.Add(s_databaseSize);
+        verb.Add(s_wipe);
+        var sure = verb.Takes(Sure("Also if PGs may need it meanwhile."));
+        return verb.Changes(
             async (run, node) =>
             {
                 int osd = OsdName.Parse(run.Get(s_osd));

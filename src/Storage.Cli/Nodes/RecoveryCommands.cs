@@ -142,22 +142,16 @@ internal static class RecoveryCommands
 
     public static Verb Unlock()
     {
-        var export = new Option<string?>("--export")
-        {
-            Description = "The file of 'cluster export' that holds the key.",
-            HelpName = "FILE",
-        };
-        return new Verb(
+        var verb = new Verb(
             "unlock",
             "Opens this node's encrypted OSDs with the key of an export, when the monitors are lost or lack it. With "
                 + "only --data and an OSD's folder, it waits for the monitors' key, as the unit storage-unlock@ does.",
             "storage osd unlock --export state.bin",
             "storage osd unlock --data /var/lib/storage/osd.3"
-        )
-        {
-            export,
-            s_key,
-        }.Does(
+        );
+        var export = verb.Option<string?>("--export", "The file of 'cluster export' that holds the key.", "FILE");
+        verb.Add(s_key);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (run.Get(export) is { } file)

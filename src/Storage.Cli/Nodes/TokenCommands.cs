@@ -24,26 +24,15 @@ internal static class TokenCommands
 
     private static Verb Create()
     {
-        var valid = new Option<string?>("--valid")
-        {
-            Description = "For how long, up to a year; default 24h.",
-            HelpName = "TIME",
-        };
-        var uses = new Option<uint>("--uses")
-        {
-            Description = "For how many machines.",
-            DefaultValueFactory = _ => Enrolment.UsualUses,
-        };
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Prints a line for machines that are to join. It is shown only now.",
             "storage token create --valid 1h --uses 1"
-        )
-        {
-            valid,
-            uses,
-            Monitors,
-        }.Does(
+        );
+        var valid = verb.Option<string?>("--valid", "For how long, up to a year; default 24h.", "TIME");
+        var uses = verb.Option<uint>("--uses", "For how many machines.", byDefault: _ => Enrolment.UsualUses);
+        verb.Add(Monitors);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 TimeSpan validity = run.Get(valid) is { } text
@@ -89,11 +78,9 @@ internal static class TokenCommands
 
     private static Verb Remove()
     {
-        var id = new Argument<string>("ID") { Description = "As 'token ls' shows it." };
-        return new Verb("rm", "Withdraws a token. Nodes that have joined by it stay.", "storage token rm 1a2b3c4d")
-        {
-            id,
-        }.Does(
+        var verb = new Verb("rm", "Withdraws a token. Nodes that have joined by it stay.", "storage token rm 1a2b3c4d");
+        var id = verb.Argument<string>("ID", "As 'token ls' shows it.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ChangeReply reply = await run.Admin.TokenRemoveAsync(

@@ -48,21 +48,19 @@ internal static class UpgradeCommands
 
     private static Verb Next()
     {
-        var patience = new Option<string>("--patience")
-        {
-            Description = "How long to wait for a cluster that gets no better.",
-            HelpName = "TIME",
-            DefaultValueFactory = _ => "2m",
-        };
-        return new Verb(
+        var verb = new Verb(
             "next",
             "Restarts this node's daemons with the installed program, one at a time, while the cluster is "
                 + "clean and no less healthy than before.",
             "storage upgrade next"
-        )
-        {
-            patience,
-        }.Does(
+        );
+        var patience = verb.Option<string>(
+            "--patience",
+            "How long to wait for a cluster that gets no better.",
+            "TIME",
+            byDefault: _ => "2m"
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (

@@ -13,59 +13,7 @@ internal static class SimulateCommand
 
     public static Verb Build()
     {
-        var seed = new Option<ulong?>("--seed")
-        {
-            Description = "Run this one seed and print its trace hash; the same seed gives the same hash.",
-        };
-        var seeds = new Option<string?>("--seeds") { Description = "Run these seeds, FIRST..LAST." };
-        var jobs = new Option<int>("--jobs") { Description = "Seeds that run at once.", DefaultValueFactory = _ => 1 };
-        var scenario = new Option<string[]>("--scenario")
-        {
-            Description =
-                $"A fault mix: {string.Join(", ", Scenario.Named.Select(named => named.Name))}, or a file. "
-                + "Repeat it to run the seeds of several.",
-            DefaultValueFactory = _ => ["default"],
-        };
-        var redundancy = new Option<string[]>("--redundancy")
-        {
-            Description =
-                "Run the scenario on a pool with this erasure code, such as 4+2, instead of copies. "
-                + "Repeat it for several codes.",
-        };
-        var incident = new Option<string?>("--incident")
-        {
-            Description =
-                "Take the cluster's shape from a file of 'incident save', and search around its faults. Default "
-                + $"seeds: 1..{IncidentSeeds}.",
-            HelpName = "FILE",
-        };
-        var follow = new Option<bool>("--follow") { Description = "Print every event as it happens." };
-        var watch = new Option<string?>("--watch")
-        {
-            Description =
-                "Print every event and where the copies of a PG stand whenever that changes; of an object too, as in "
-                + "1.3/name.",
-        };
-        var standard = new Option<bool>("--standard")
-        {
-            Description =
-                "Run the standard set of seeds of every scenario; fails if a named rare path is never reached.",
-        };
-        var requireCoverage = new Option<bool>("--require-coverage")
-        {
-            Description = "Fail if these seeds never reach a named rare path.",
-        };
-        var shrink = new Option<int>("--shrink")
-        {
-            Description = "Seconds to look for a smaller scenario that fails alike; 0 for none.",
-            DefaultValueFactory = _ => 60,
-        };
-        var keepGoing = new Option<bool>("--keep-going") { Description = "Go on after a seed failed." };
-        var logSeeds = new Option<bool>("--log-seeds")
-        {
-            Description = "Print a line for each seed to standard error, as soon as the seed has ended.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "simulate",
             "Runs whole clusters on virtual time under faults and checks that nothing acknowledged is lost.",
             "storage simulate --seed 42",
@@ -73,22 +21,55 @@ internal static class SimulateCommand
             "storage simulate --seeds 1..50 --scenario power",
             "storage simulate --seeds 1..50 --scenario disks --redundancy 4+2",
             "storage simulate --incident outage.incident --jobs 2"
-        )
-        {
-            seed,
-            seeds,
-            jobs,
-            scenario,
-            redundancy,
-            incident,
-            keepGoing,
-            logSeeds,
-            follow,
-            watch,
-            standard,
-            requireCoverage,
-            shrink,
-        }.Does(
+        );
+        var seed = verb.Option<ulong?>(
+            "--seed",
+            "Run this one seed and print its trace hash; the same seed gives the same hash."
+        );
+        var seeds = verb.Option<string?>("--seeds", "Run these seeds, FIRST..LAST.");
+        var jobs = verb.Option<int>("--jobs", "Seeds that run at once.", byDefault: _ => 1);
+        var scenario = verb.Option<string[]>(
+            "--scenario",
+            $"A fault mix: {string.Join(", ", Scenario.Named.Select(named => named.Name))}, or a file. "
+                + "Repeat it to run the seeds of several.",
+            byDefault: _ => ["default"]
+        );
+        var redundancy = verb.Option<string[]>(
+            "--redundancy",
+            "Run the scenario on a pool with this erasure code, such as 4+2, instead of copies. "
+                + "Repeat it for several codes."
+        );
+        var incident = verb.Option<string?>(
+            "--incident",
+            "Take the cluster's shape from a file of 'incident save', and search around its faults. Default "
+                + $"seeds: 1..{IncidentSeeds}.",
+            "FILE"
+        );
+        var keepGoing = verb.Option<bool>("--keep-going", "Go on after a seed failed.");
+        var logSeeds = verb.Option<bool>(
+            "--log-seeds",
+            "Print a line for each seed to standard error, as soon as the seed has ended."
+        );
+        var follow = verb.Option<bool>("--follow", "Print every event as it happens.");
+        var watch = verb.Option<string?>(
+            "--watch",
+            "Print every event and where the copies of a PG stand whenever that changes; of an object too, as in "
+                + "1.3/name."
+        );
+        var standard = verb.Option<bool>(
+            "--standard",
+            "Run the standard set of seeds of every scenario; fails if a named rare path is never reached."
+        );
+        var requireCoverage = verb.Option<bool>(
+            "--require-coverage",
+            "Fail if these seeds never reach a named rare path."
+        );
+        var shrink = verb.Option<int>(
+            "--shrink",
+            "Seconds to look for a smaller scenario that fails alike; 0 for none.",
+            byDefault: _ => 60
+        );
+        return verb.Does(
             (run, cancellation) =>
             {
                 ulong first = run.Get(seed) ?? 1;

@@ -36,23 +36,19 @@ internal static class StoreCommands
 
     private static Verb Fsck()
     {
-        var repair = new Option<bool>("--repair")
-        {
-            Description =
-                "Count the space in use anew, and remove records that belong to no object. Damaged data is left to "
-                + "scrub, which has other copies.",
-        };
-        var quick = new Option<bool>("--metadata-only") { Description = "Do not read the data." };
-        return new Verb(
+        var verb = new Verb(
             "fsck",
             "Checks a store: its counts of space against the block maps, every block against its checksum.",
             "storage store fsck --data osd.3",
             "storage store fsck --repair --data osd.3"
-        )
-        {
-            repair,
-            quick,
-        }.Does(
+        );
+        var repair = verb.Option<bool>(
+            "--repair",
+            "Count the space in use anew, and remove records that belong to no object. Damaged data is left to "
+                + "scrub, which has other copies."
+        );
+        var quick = verb.Option<bool>("--metadata-only", "Do not read the data.");
+        return verb.Does(
             async (run, _) =>
             {
                 StoreCheckReport report;
@@ -82,23 +78,21 @@ internal static class StoreCommands
 
     private static Verb List()
     {
-        var group = new Argument<string?>("PG")
-        {
-            Description = "The placement group whose objects to list; without it, the groups.",
-            Arity = ArgumentArity.ZeroOrOne,
-            DefaultValueFactory = _ => null,
-        };
-        return new Verb(
+        var verb = new Verb(
             "ls",
             "Lists placement groups with their objects' number, or the objects of one with the sizes that they have "
                 + "here. A third column tells shards of erasure-coded pools from whole copies, and a last one marks "
                 + "the stubs of objects that lie in another tier.",
             "storage store ls --data osd.3",
             "storage store ls 2.1f --data osd.3"
-        )
-        {
-            group,
-        }.Does((run, _) => WithStoreAsync(run, async store =>
+        );
+        var group = verb.Argument<string?>(
+            "PG",
+            "The placement group whose objects to list; without it, the groups.",
+            ArgumentArity.ZeroOrOne,
+            byDefault: _ => null
+        );
+        return verb.Does((run, _) => WithStoreAsync(run, async store =>
                 {
                     await FinishSplitsAsync(store);
                     if (run.Get(group) is { } text)
@@ -133,23 +127,19 @@ internal static class StoreCommands
 
     private static Verb Dump()
     {
-        var name = new Argument<string>("OBJECT") { Description = "The object's name as 'list' prints it." };
-        var output = new Option<string?>("--output") { Description = "Write the object's data to this file." };
-        var shard = new Option<bool>("--shard")
-        {
-            Description = "In an erasure-coded pool, let --output write this OSD's shard, which is not the object.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "dump",
             "Prints an object's size, extents, attributes and omap.",
             "storage store dump 2.1f rbd_data.1.0 --data osd.3 --output /tmp/data"
-        )
-        {
-            s_group,
-            name,
-            output,
-            shard,
-        }.Does((run, _) => WithStoreAsync(run, async store =>
+        );
+        verb.Add(s_group);
+        var name = verb.Argument<string>("OBJECT", "The object's name as 'list' prints it.");
+        var output = verb.Option<string?>("--output", "Write the object's data to this file.");
+        var shard = verb.Option<bool>(
+            "--shard",
+            "In an erasure-coded pool, let --output write this OSD's shard, which is not the object."
+        );
+        return verb.Does((run, _) => WithStoreAsync(run, async store =>
                 {
                     CollectionId collection = OfflineStore.FindGroup(store, run.Get(s_group));
                     await FinishSplitsAsync(store);
@@ -186,16 +176,14 @@ internal static class StoreCommands
 
     private static Verb ExportGroup()
     {
-        var file = new Argument<string>("FILE") { Description = "The file to write." };
-        return new Verb(
+        var verb = new Verb(
             "export-pg",
             "Writes this OSD's copy or shard of a placement group to a file. Every block is verified.",
             "storage store export-pg 2.1f /tmp/2.1f --data osd.3"
-        )
-        {
-            s_group,
-            file,
-        }.Does((run, _) => WithStoreAsync(run, async store =>
+        );
+        verb.Add(s_group);
+        var file = verb.Argument<string>("FILE", "The file to write.");
+        return verb.Does((run, _) => WithStoreAsync(run, async store =>
                 {
                     CollectionId collection = OfflineStore.FindGroup(store, run.Get(s_group));
                     if (run.Get(file) == "-" || File.Exists(run.Get(file)))
@@ -214,15 +202,13 @@ internal static class StoreCommands
 
     private static Verb ImportGroup()
     {
-        var file = new Argument<string>("FILE") { Description = "A file that export-pg wrote." };
-        return new Verb(
+        var verb = new Verb(
             "import-pg",
             "Makes a placement group from a file. The store must not have it, nor another shard of it.",
             "storage store import-pg /tmp/2.1f --data osd.4"
-        )
-        {
-            file,
-        }.Does((run, _) => WithStoreAsync(run, async store =>
+        );
+        var file = verb.Argument<string>("FILE", "A file that export-pg wrote.");
+        return verb.Does((run, _) => WithStoreAsync(run, async store =>
                 {
                     using FileStream stream = UserText.OpenFileOrInput(run.Get(file), bufferBytes: 1 << 20);
                     (CollectionId collection, long objects, long bytes) = await OfflineGroups.ImportAsync(
@@ -236,19 +222,17 @@ internal static class StoreCommands
 
     private static Verb RemoveGroup()
     {
-        var sure = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Confirm: what only this OSD has of the placement group is lost for good.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "remove-pg",
             "Removes this OSD's copy or shard of a placement group.",
             "storage store remove-pg 2.1f --data osd.3 --yes-i-really-mean-it"
-        )
-        {
-            s_group,
-            sure,
-        }.Does((run, _) => WithStoreAsync(run, async store =>
+        );
+        verb.Add(s_group);
+        var sure = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Confirm: what only this OSD has of the placement group is lost for good."
+        );
+        return verb.Does((run, _) => WithStoreAsync(run, async store =>
                 {
                     CollectionId collection = OfflineStore.FindGroup(store, run.Get(s_group));
                     if (!run.Get(sure))
@@ -270,18 +254,16 @@ internal static class StoreCommands
 
     private static Verb Grow()
     {
-        var size = new Option<string?>("--size")
-        {
-            Description = "The block file's new size, such as 200GiB; without it, all that the file or device has.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "grow",
             "Lets a stopped OSD use more space: lengthens its block file, or takes all of a device that has grown.",
             "storage store grow --size 200GiB --data osd.3"
-        )
-        {
-            size,
-        }.Does(
+        );
+        var size = verb.Option<string?>(
+            "--size",
+            "The block file's new size, such as 200GiB; without it, all that the file or device has."
+        );
+        return verb.Does(
             (run, _) =>
             {
                 (long before, long after) = OfflineStore.Grow(

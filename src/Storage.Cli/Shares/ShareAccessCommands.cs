@@ -41,21 +41,18 @@ internal static class ShareAccessCommands
 
     public static Verb Allow()
     {
-        Argument<string> name = ShareCommands.Name();
-        Argument<string> networks = Networks();
-        return new Verb(
+        var verb = new Verb(
             "allow",
             "Admits a network to a share, or changes its rule. A clone or a restored backup gets its port this way.",
             "storage share allow team 10.0.1.0/24",
             "storage share allow team 10.0.1.7 --read-only"
-        )
-        {
-            name,
-            networks,
-            ReadOnly,
-            NoRootSquash,
-            Port,
-        }.Does(
+        );
+        var name = verb.Takes(ShareCommands.Name());
+        var networks = verb.Takes(Networks());
+        verb.Add(ReadOnly);
+        verb.Add(NoRootSquash);
+        verb.Add(Port);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new AllowShareClientsRequest
@@ -75,13 +72,10 @@ internal static class ShareAccessCommands
 
     public static Verb Deny()
     {
-        Argument<string> name = ShareCommands.Name();
-        Argument<string> networks = Networks();
-        return new Verb("deny", "Takes a network's rule away from a share.", "storage share deny team 10.0.1.0/24")
-        {
-            name,
-            networks,
-        }.Does(
+        var verb = new Verb("deny", "Takes a network's rule away from a share.", "storage share deny team 10.0.1.0/24");
+        var name = verb.Takes(ShareCommands.Name());
+        var networks = verb.Takes(Networks());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new DenyShareClientsRequest

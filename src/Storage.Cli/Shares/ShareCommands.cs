@@ -37,33 +37,30 @@ internal static class ShareCommands
 
     private static Verb Create()
     {
-        Argument<string> name = Name();
-        var size = new Option<string>("--size", "-s")
-        {
-            Description = "Its size, as in 100G; 32MiB to 1PiB. It can grow later, but not shrink.",
-            Required = true,
-        };
-        var allow = new Option<string[]>("--allow")
-        {
-            Description = "Networks or addresses that are admitted, separated by commas; may be repeated.",
-            HelpName = "NETWORK",
-        };
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Creates an empty share, and prints the line that mounts it.",
             "storage share create team --size 1TiB --allow 10.0.0.0/24",
             "storage share create isos --size 100G --allow 10.0.0.7,10.0.0.8 --no-root-squash --port 2049"
-        )
-        {
-            name,
-            size,
-            allow,
-            ShareAccessCommands.ReadOnly,
-            ShareAccessCommands.NoRootSquash,
-            ShareAccessCommands.Port,
-            PassphraseOptions.Encrypt,
-            PassphraseOptions.KeyFile,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        var size = verb.Option<string>(
+            "--size",
+            "Its size, as in 100G; 32MiB to 1PiB. It can grow later, but not shrink.",
+            isRequired: true,
+            alias: "-s"
+        );
+        var allow = verb.Option<string[]>(
+            "--allow",
+            "Networks or addresses that are admitted, separated by commas; may be repeated.",
+            "NETWORK"
+        );
+        verb.Add(ShareAccessCommands.ReadOnly);
+        verb.Add(ShareAccessCommands.NoRootSquash);
+        verb.Add(ShareAccessCommands.Port);
+        verb.Add(PassphraseOptions.Encrypt);
+        verb.Add(PassphraseOptions.KeyFile);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new CreateShareRequest
@@ -89,13 +86,14 @@ internal static class ShareCommands
 
     private static Verb Resize()
     {
-        Argument<string> name = Name();
-        var size = new Argument<string>("SIZE") { Description = "The new size, as in 2TiB." };
-        return new Verb("resize", "Makes a share larger, also while it is mounted.", "storage share resize team 2TiB")
-        {
-            name,
-            size,
-        }.Does(
+        var verb = new Verb(
+            "resize",
+            "Makes a share larger, also while it is mounted.",
+            "storage share resize team 2TiB"
+        );
+        var name = verb.Takes(Name());
+        var size = verb.Argument<string>("SIZE", "The new size, as in 2TiB.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ResizeShareRequest
@@ -114,22 +112,19 @@ internal static class ShareCommands
 
     private static Verb Remove()
     {
-        Argument<string> name = Name();
         var options = new RemovalOptions();
-        var force = new Option<bool>("--force") { Description = "Also while clients use it; their mounts hang then." };
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes a share: it goes to the trash, from where 'volume trash restore' brings it back.",
             "storage share rm team",
             "storage share rm team --now"
-        )
-        {
-            name,
-            options.Now,
-            options.WithSnapshots,
-            options.Keep,
-            force,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        verb.Add(options.Now);
+        verb.Add(options.WithSnapshots);
+        verb.Add(options.Keep);
+        var force = verb.Option<bool>("--force", "Also while clients use it; their mounts hang then.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string wanted = VolumeOutput.Shown(run.Get(name));

@@ -14,22 +14,17 @@ internal static class ShareMountCommands
 
     public static Verb Mount()
     {
-        Argument<string> name = ShareCommands.Name();
-        var folder = new Argument<string>("DIR") { Description = "The mount point; it is made if it is missing." };
-        var readOnly = new Option<bool>("--read-only") { Description = "This machine cannot change the share." };
-        var persist = new Option<bool>("--persist") { Description = "Mount it again at each boot, until 'umount'." };
-        return new Verb(
+        var verb = new Verb(
             "mount",
             "Mounts a share on this machine under its cluster identity. The mount follows the share between gateways.",
             "storage share mount team /mnt/team",
             "storage share mount isos /mnt/isos --read-only --persist"
-        )
-        {
-            name,
-            folder,
-            readOnly,
-            persist,
-        }.Does(
+        );
+        var name = verb.Takes(ShareCommands.Name());
+        var folder = verb.Argument<string>("DIR", "The mount point; it is made if it is missing.");
+        var readOnly = verb.Option<bool>("--read-only", "This machine cannot change the share.");
+        var persist = verb.Option<bool>("--persist", "Mount it again at each boot, until 'umount'.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ShareMountRequest(run.Cluster.Folder, run.Get(name), run.Get(folder))
@@ -54,24 +49,18 @@ internal static class ShareMountCommands
 
     public static Verb Unmount()
     {
-        var what = new Argument<string>("DIR|SHARE")
-        {
-            Description = "The mount point, or the share as 'mounts' names it.",
-        };
-        var force = new Option<bool>("--force")
-        {
-            Description = "Also while it is in use or does not answer: its users lose what is not written yet.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "umount",
             "Unmounts a share from this machine, also for the next boot.",
             "storage share umount /mnt/team",
             "storage share umount team"
-        )
-        {
-            what,
-            force,
-        }.Does(
+        );
+        var what = verb.Argument<string>("DIR|SHARE", "The mount point, or the share as 'mounts' names it.");
+        var force = verb.Option<bool>(
+            "--force",
+            "Also while it is in use or does not answer: its users lose what is not written yet."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (run.Get(force))

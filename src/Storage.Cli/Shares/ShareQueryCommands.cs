@@ -11,15 +11,9 @@ internal static class ShareQueryCommands
 {
     public static Verb List()
     {
-        var pool = new Argument<string>("POOL")
-        {
-            Description = "Only this pool, or POOL/NAMESPACE.",
-            DefaultValueFactory = _ => "",
-        };
-        return new Verb("ls", "The shares of all pools.", "storage share ls", "storage share ls fast --json")
-        {
-            pool,
-        }.Does(
+        var verb = new Verb("ls", "The shares of all pools.", "storage share ls", "storage share ls fast --json");
+        var pool = verb.Argument<string>("POOL", "Only this pool, or POOL/NAMESPACE.", byDefault: _ => "");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string[] place = run.Get(pool).Split('/', 2);
@@ -51,11 +45,13 @@ internal static class ShareQueryCommands
 
     public static Verb Info()
     {
-        Argument<string> name = ShareCommands.Name();
-        return new Verb("info", "How a share is mounted, whom it admits, and who serves it.", "storage share info team")
-        {
-            name,
-        }.Does(
+        var verb = new Verb(
+            "info",
+            "How a share is mounted, whom it admits, and who serves it.",
+            "storage share info team"
+        );
+        var name = verb.Takes(ShareCommands.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new GetShareRequest { Volume = run.Get(name), Measure = true };

@@ -13,22 +13,16 @@ internal static class ShareRepairCommands
 {
     public static Verb Check()
     {
-        Argument<string> name = Source();
-        var data = new Option<bool>("--read-data")
-        {
-            Description = "Also read the data of all files, to find lost blocks.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "check",
             "Checks the file system of a share while it is served. The exit code is 1 if there are problems.",
             "storage share check team",
             "storage share check team@monday --read-data"
-        )
-        {
-            name,
-            data,
-            PassphraseOptions.KeyFile,
-        }.Does(
+        );
+        var name = verb.Takes(Source());
+        var data = verb.Option<bool>("--read-data", "Also read the data of all files, to find lost blocks.");
+        verb.Add(PassphraseOptions.KeyFile);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string share = run.Get(name);
@@ -58,23 +52,16 @@ internal static class ShareRepairCommands
 
     public static Verb Salvage()
     {
-        Argument<string> name = Source();
-        var target = new Argument<string>("NEW") { Description = "The new share's name." };
-        var size = new Option<string?>("--size", "-s")
-        {
-            Description = "The new share's size; by default the old one's.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "salvage",
             "Copies what can be read of a damaged share into a new one, and says what is lost.",
             "storage share salvage team team-saved"
-        )
-        {
-            name,
-            target,
-            size,
-            PassphraseOptions.KeyFile,
-        }.Does(
+        );
+        var name = verb.Takes(Source());
+        var target = verb.Argument<string>("NEW", "The new share's name.");
+        var size = verb.Option<string?>("--size", "The new share's size; by default the old one's.", alias: "-s");
+        verb.Add(PassphraseOptions.KeyFile);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string share = run.Get(name);
@@ -105,16 +92,14 @@ internal static class ShareRepairCommands
 
     public static Verb Adopt()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb(
+        var verb = new Verb(
             "adopt",
             "Makes a share of a volume that was imported from the raw image of one.",
             "storage share adopt team"
-        )
-        {
-            name,
-            PassphraseOptions.KeyFile,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        verb.Add(PassphraseOptions.KeyFile);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new AdoptShareRequest

@@ -38,29 +38,20 @@ internal static class MirrorCommands
 
     private static Verb Enable()
     {
-        var every = new Option<string>("--every")
-        {
-            Description = "How often changes are sent, 1s to 30d.",
-            DefaultValueFactory = _ => "5m",
-        };
-        var promise = new Option<string?>("--promise")
-        {
-            Description = "Health warns when the copy is older; default twice --every, and at least 30s.",
-        };
-        var to = new Option<string?>("--peer") { Description = "To which, if there are several." };
-        var only = new Option<bool>("--volume") { Description = "The volume, though a group has its name too." };
-        return new Verb(
+        var verb = new Verb(
             "enable",
             "Mirrors a volume, a group as one, or all of a pool, now and later. Again: changes the plan.",
             "storage mirror enable db --every 1m"
-        )
-        {
-            s_name,
-            every,
-            promise,
-            to,
-            only,
-        }.Does(
+        );
+        verb.Add(s_name);
+        var every = verb.Option<string>("--every", "How often changes are sent, 1s to 30d.", byDefault: _ => "5m");
+        var promise = verb.Option<string?>(
+            "--promise",
+            "Health warns when the copy is older; default twice --every, and at least 30s."
+        );
+        var to = verb.Option<string?>("--peer", "To which, if there are several.");
+        var only = verb.Option<bool>("--volume", "The volume, though a group has its name too.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 TimeSpan interval = Durations.Parse(

@@ -59,22 +59,17 @@ internal static class MirrorPeerCommands
 
     private static Verb Import()
     {
-        var token = new Argument<string>("TOKEN")
-        {
-            Description = "The token, a file that holds it, or - for standard input.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "import",
             "Makes this cluster and a token's maker peers.",
             "storage mirror peer import --site-name paris token"
-        )
-        {
-            token,
-            s_name,
-            s_direction,
-            s_addresses,
-            s_insecure,
-        }.Does(
+        );
+        var token = verb.Argument<string>("TOKEN", "The token, a file that holds it, or - for standard input.");
+        verb.Add(s_name);
+        verb.Add(s_direction);
+        verb.Add(s_addresses);
+        verb.Add(s_insecure);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string given = run.Get(token);
@@ -120,20 +115,18 @@ internal static class MirrorPeerCommands
 
     private static Verb Set()
     {
-        var limit = new Option<string>("--limit")
-        {
-            Description = "Bytes a second on the link, from 64KiB; or none, the default.",
-            Required = true,
-        };
-        return new Verb(
+        var verb = new Verb(
             "set",
             "Limits what this cluster fetches from a peer, for all mirrors together.",
             "storage mirror peer set berlin --limit 50MiB"
-        )
-        {
-            s_peer,
-            limit,
-        }.Does(
+        );
+        verb.Add(s_peer);
+        var limit = verb.Option<string>(
+            "--limit",
+            "Bytes a second on the link, from 64KiB; or none, the default.",
+            isRequired: true
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new SetPeerRequest

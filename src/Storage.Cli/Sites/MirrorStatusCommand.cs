@@ -10,19 +10,17 @@ internal static class MirrorStatusCommand
 {
     public static Verb Build()
     {
-        var name = new Argument<string>("NAME")
-        {
-            Description = "A mirror or a pool; default all, with replicated buckets.",
-            DefaultValueFactory = _ => "",
-        };
-        return new Verb(
+        var verb = new Verb(
             "status",
             "How old each copy is: what the loss of its primary would cost now.",
             "storage mirror status"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Argument<string>(
+            "NAME",
+            "A mirror or a pool; default all, with replicated buckets.",
+            byDefault: _ => ""
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new GetMirrorReportRequest { Name = run.Get(name) };

@@ -19,45 +19,30 @@ internal static class StretchCommands
 
     private static Verb Enable()
     {
-        var sites = new Option<string>("--sites")
-        {
-            Description = "Two buckets of 'osd tree'. Writes from the first take one round trip, from the second two.",
-            Required = true,
-        };
-        var tiebreaker = new Option<string>("--tiebreaker")
-        {
-            Description = "The monitor at a third place.",
-            Required = true,
-        };
-        var loss = new Option<string?>("--on-site-loss")
-        {
-            Description =
-                "pause, the default: a disk that fails at the remaining site stops its PGs. protect: that site "
-                + "makes a third copy at once.",
-        };
-        var monitors = new Option<string[]>("--monitor")
-        {
-            Description = "Where a monitor is, unless a host with OSDs has its name.",
-            HelpName = "NAME=SITE",
-        };
-        var limit = new Option<string>("--max-round-trip")
-        {
-            Description = "Between the sites; up to 100ms.",
-            DefaultValueFactory = _ => "10ms",
-        };
-        loss.AcceptOnlyFromAmong("pause", "protect");
-        return new Verb(
+        var verb = new Verb(
             "enable",
             "Measures the round trip, and gives all pools two copies at each site. Again: changes the settings.",
             "storage cluster stretch enable --sites dc1,dc2 --tiebreaker mon-e"
-        )
-        {
-            sites,
-            tiebreaker,
-            loss,
-            monitors,
-            limit,
-        }.Does(
+        );
+        var sites = verb.Option<string>(
+            "--sites",
+            "Two buckets of 'osd tree'. Writes from the first take one round trip, from the second two.",
+            isRequired: true
+        );
+        var tiebreaker = verb.Option<string>("--tiebreaker", "The monitor at a third place.", isRequired: true);
+        var loss = verb.Option<string?>(
+            "--on-site-loss",
+            "pause, the default: a disk that fails at the remaining site stops its PGs. protect: that site "
+                + "makes a third copy at once."
+        );
+        var monitors = verb.Option<string[]>(
+            "--monitor",
+            "Where a monitor is, unless a host with OSDs has its name.",
+            "NAME=SITE"
+        );
+        var limit = verb.Option<string>("--max-round-trip", "Between the sites; up to 100ms.", byDefault: _ => "10ms");
+        loss.AcceptOnlyFromAmong("pause", "protect");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new StretchEnableRequest
@@ -86,15 +71,13 @@ internal static class StretchCommands
 
     private static Verb Disable()
     {
-        var sure = new Option<bool>("--yes-i-really-mean-it") { Description = "Required." };
-        return new Verb(
+        var verb = new Verb(
             "disable",
             "Returns to three copies on any hosts. OSDs of a lost site are marked out.",
             "storage cluster stretch disable --yes-i-really-mean-it"
-        )
-        {
-            sure,
-        }.Does(
+        );
+        var sure = verb.Option<bool>("--yes-i-really-mean-it", "Required.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 await run.Admin.StretchDisableAsync(

@@ -11,49 +11,35 @@ internal static class TargetAddCommand
 
     public static Verb Build()
     {
-        Argument<string> volume = TargetCommands.Volume();
-        Option<string[]> hosts = TargetCommands.Hosts("A host that may use it, by its name; may be repeated.");
-        Option<bool> nvme = Flag("--nvme", "Export it by NVMe/TCP.");
-        Option<bool> iscsi = Flag("--iscsi", "Export it by iSCSI.");
-        var blockSize = new Option<string?>("--block-size")
-        {
-            Description = "Bytes of a logical block. Default: 512, which ESXi needs.",
-            HelpName = "512|4096",
-        };
-        Option<bool> readOnly = Flag("--read-only", "No host may write.");
-        var chap = new Option<bool>("--chap", "--dhchap")
-        {
-            Description = "The hosts must authenticate, by CHAP or DH-HMAC-CHAP. Each gets a random secret.",
-        };
-        Option<bool> mutual = Flag("--mutual", "As --chap, and the target authenticates too.");
-        Option<bool> tls = Flag("--tls", "The hosts must use TLS (NVMe only). Each gets a random key.");
-        Option<string?> user = Text("--chap-user", "NAME", "The hosts' CHAP name. Default: initiator.");
-        Option<string?> targetUser = Text("--target-user", "NAME", "The target's CHAP name. Default: target.");
-        Option<string?> secret = Text("--secret-file", "FILE", "As --chap, with this secret; '-' is standard input.");
-        Option<string?> targetSecret = Text("--target-secret-file", "FILE", "As --mutual, with this secret.");
-        Option<string?> tlsKey = Text("--tls-key-file", "FILE", "As --tls, with this key.");
-        return new Verb(
+        var verb = new Verb(
             "add",
             "Exports a volume to hosts, or allows further hosts, and prints the commands that connect them.",
             "storage target add vm1 --nvme --host nqn.2014-08.com.example:node1",
             "storage target add vm1 --iscsi --initiator iqn.2004-10.com.example:node1 --chap"
-        )
-        {
-            volume,
-            nvme,
-            iscsi,
-            hosts,
-            blockSize,
-            readOnly,
-            chap,
-            mutual,
-            tls,
-            user,
-            targetUser,
-            secret,
-            targetSecret,
-            tlsKey,
-        }.Does(
+        );
+        var volume = verb.Takes(TargetCommands.Volume());
+        var nvme = verb.Takes(Flag("--nvme", "Export it by NVMe/TCP."));
+        var iscsi = verb.Takes(Flag("--iscsi", "Export it by iSCSI."));
+        var hosts = verb.Takes(TargetCommands.Hosts("A host that may use it, by its name; may be repeated."));
+        var blockSize = verb.Option<string?>(
+            "--block-size",
+            "Bytes of a logical block. Default: 512, which ESXi needs.",
+            "512|4096"
+        );
+        var readOnly = verb.Takes(Flag("--read-only", "No host may write."));
+        var chap = verb.Option<bool>(
+            "--chap",
+            "The hosts must authenticate, by CHAP or DH-HMAC-CHAP. Each gets a random secret.",
+            alias: "--dhchap"
+        );
+        var mutual = verb.Takes(Flag("--mutual", "As --chap, and the target authenticates too."));
+        var tls = verb.Takes(Flag("--tls", "The hosts must use TLS (NVMe only). Each gets a random key."));
+        var user = verb.Takes(Text("--chap-user", "NAME", "The hosts' CHAP name. Default: initiator."));
+        var targetUser = verb.Takes(Text("--target-user", "NAME", "The target's CHAP name. Default: target."));
+        var secret = verb.Takes(Text("--secret-file", "FILE", "As --chap, with this secret; '-' is standard input."));
+        var targetSecret = verb.Takes(Text("--target-secret-file", "FILE", "As --mutual, with this secret."));
+        var tlsKey = verb.Takes(Text("--tls-key-file", "FILE", "As --tls, with this key."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (run.Get(nvme) == run.Get(iscsi))

@@ -26,11 +26,9 @@ internal static class TargetCommands
 
     private static Verb List()
     {
-        var pool = new Option<string?>("--pool") { Description = "Only this pool's.", HelpName = "POOL" };
-        return new Verb("ls", "Lists the targets, with their hosts and optimized paths.", "storage target ls")
-        {
-            pool,
-        }.Does(
+        var verb = new Verb("ls", "Lists the targets, with their hosts and optimized paths.", "storage target ls");
+        var pool = verb.Option<string?>("--pool", "Only this pool's.", "POOL");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 List<BlockTarget> targets = await run.ListAllAsync(
@@ -57,18 +55,15 @@ internal static class TargetCommands
 
     private static Verb Show()
     {
-        Argument<string> volume = Volume();
-        var secrets = new Option<bool>("--secrets") { Description = "Show the hosts' secrets too." };
-        return new Verb(
+        var verb = new Verb(
             "info",
             "Shows a target's paths and hosts, and the commands that connect each host.",
             "storage target info vm1",
             "storage target info vm1 --secrets"
-        )
-        {
-            volume,
-            secrets,
-        }.Does(
+        );
+        var volume = verb.Takes(Volume());
+        var secrets = verb.Option<bool>("--secrets", "Show the hosts' secrets too.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new GetTargetRequest { Volume = run.Get(volume) };
@@ -86,18 +81,15 @@ internal static class TargetCommands
 
     private static Verb Remove()
     {
-        Argument<string> volume = Volume();
-        Option<string[]> hosts = Hosts("Remove only this host; may be repeated. The target goes with its last host.");
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes a target or some of its hosts, and cuts those hosts off. The volume stays.",
             "storage target rm vm1",
             "storage target rm vm1 --initiator iqn.2004-10.com.example:node1"
-        )
-        {
-            volume,
-            hosts,
-        }.Does(
+        );
+        var volume = verb.Takes(Volume());
+        var hosts = verb.Takes(Hosts("Remove only this host; may be repeated. The target goes with its last host."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveTargetRequest
@@ -124,21 +116,18 @@ internal static class TargetCommands
 
     private static Verb Reservations()
     {
-        Argument<string> volume = Volume();
-        var clear = new Option<bool>("--clear")
-        {
-            Description = "Remove them all. Hosts that a cluster has fenced by them can write again.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "reservations",
             "Shows the keys that hosts have registered with a volume, and who has reserved it.",
             "storage target reservations vm1",
             "storage target reservations vm1 --clear"
-        )
-        {
-            volume,
-            clear,
-        }.Does(
+        );
+        var volume = verb.Takes(Volume());
+        var clear = verb.Option<bool>(
+            "--clear",
+            "Remove them all. Hosts that a cluster has fenced by them can write again."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new GetTargetRequest { Volume = run.Get(volume) };

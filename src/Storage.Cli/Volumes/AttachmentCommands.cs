@@ -10,30 +10,25 @@ internal static class AttachmentCommands
 {
     public static Verb Attach()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var to = new Option<string>("--to")
-        {
-            Description = "The node: its IP address, its identity, or its host name if it uses a gateway of its own.",
-            HelpName = "NAME",
-            Required = true,
-        };
-        var readOnly = new Option<bool>("--read-only") { Description = "The node may only read." };
-        var migration = new Option<bool>("--live-migration")
-        {
-            Description = "Allow this second attachment, while the guest moves from the other node.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "attach",
             "Reserves a volume for one node: gateways refuse all other clients.",
             "storage volume attach vm1 --to node1",
             "storage volume attach vm1 --to 10.0.0.8 --live-migration"
-        )
-        {
-            name,
-            to,
-            readOnly,
-            migration,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var to = verb.Option<string>(
+            "--to",
+            "The node: its IP address, its identity, or its host name if it uses a gateway of its own.",
+            "NAME",
+            isRequired: true
+        );
+        var readOnly = verb.Option<bool>("--read-only", "The node may only read.");
+        var migration = verb.Option<bool>(
+            "--live-migration",
+            "Allow this second attachment, while the guest moves from the other node."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new AttachVolumeRequest
@@ -54,28 +49,23 @@ internal static class AttachmentCommands
 
     public static Verb Detach()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var from = new Option<string?>("--from") { Description = "The node. Default: all.", HelpName = "NAME" };
-        var force = new Option<bool>("--force")
-        {
-            Description = "Fence the node instead of waiting for it. It is refused until it is attached again.",
-        };
-        var unfence = new Option<bool>("--unfence")
-        {
-            Description = "Forget an earlier forced detach, after the node's guest was stopped.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "detach",
             "Ends an attachment, after its node has closed the volume.",
             "storage volume detach vm1",
             "storage volume detach vm1 --from node1 --force"
-        )
-        {
-            name,
-            from,
-            force,
-            unfence,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var from = verb.Option<string?>("--from", "The node. Default: all.", "NAME");
+        var force = verb.Option<bool>(
+            "--force",
+            "Fence the node instead of waiting for it. It is refused until it is attached again."
+        );
+        var unfence = verb.Option<bool>(
+            "--unfence",
+            "Forget an earlier forced detach, after the node's guest was stopped."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 // An empty variable in a script must not mean all nodes.
@@ -106,15 +96,13 @@ internal static class AttachmentCommands
 
     public static Verb List()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb(
+        var verb = new Verb(
             "attachments",
             "The nodes that a volume is attached to, and those that it was detached from by force.",
             "storage volume attachments vm1"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ListAttachmentsRequest { Volume = run.Get(name) };

@@ -47,16 +47,14 @@ internal static class VhostCommands
 
     private static Verb Remove()
     {
-        var name = new Argument<string?>("NAME")
-        {
-            Description = "The volume or snapshot. Default: all that no longer exist.",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        return new Verb("rm", "Removes sockets that no guest uses.", "storage gateway vhost rm vm1")
-        {
-            name,
-            ApiSocket,
-        }.Does(
+        var verb = new Verb("rm", "Removes sockets that no guest uses.", "storage gateway vhost rm vm1");
+        var name = verb.Argument<string?>(
+            "NAME",
+            "The volume or snapshot. Default: all that no longer exist.",
+            ArgumentArity.ZeroOrOne
+        );
+        verb.Add(ApiSocket);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveVhostSocketsRequest { Volume = run.Get(name) ?? "" };

@@ -9,28 +9,25 @@ internal static class VolumeCacheCommand
 {
     public static Verb Build()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var size = new Option<string?>("--size", "-s")
-        {
-            Description = "Bytes that may be acknowledged before they are durable, 1MiB to 256MiB; 'none' (default).",
-            HelpName = "SIZE",
-        };
-        var stopped = new Option<bool>("--guest-stopped")
-        {
-            Description = "After a gateway died with writes in its cache: the guest no longer runs, serve it again.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "cache",
             "Shows or changes a volume's cache in its gateway. With one, a gateway's death is a power cut for a guest "
                 + "that writes: what it has not flushed may be lost.",
             "storage volume cache vm1 --size 32MiB",
             "storage volume cache vm1 --size none"
-        )
-        {
-            name,
-            size,
-            stopped,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var size = verb.Option<string?>(
+            "--size",
+            "Bytes that may be acknowledged before they are durable, 1MiB to 256MiB; 'none' (default).",
+            "SIZE",
+            alias: "-s"
+        );
+        var stopped = verb.Option<bool>(
+            "--guest-stopped",
+            "After a gateway died with writes in its cache: the guest no longer runs, serve it again."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new SetVolumeCacheRequest { Volume = run.Get(name), GuestStopped = run.Get(stopped) };

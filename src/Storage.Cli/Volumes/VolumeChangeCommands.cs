@@ -13,38 +13,30 @@ internal static class VolumeChangeCommands
 {
     public static Verb Create()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var size = new Option<string>("--size", "-s")
-        {
-            Description = "Its size, as in 10G; bytes without a unit. Up to 1PiB.",
-            Required = true,
-        };
-        var order = new Option<int>("--object-order")
-        {
-            Description = "Data objects have two to this power bytes; 16 to 23.",
-            DefaultValueFactory = _ => VolumeInfo.DefaultObjectOrder,
-        };
-        var lenient = new Option<bool>("--if-not-exists")
-        {
-            Description = "An existing volume of that name and size is success.",
-        };
-        Option<string> serial = VolumeSetCommand.Serial();
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Creates an empty volume; it takes no space until it is written to.",
             "storage volume create vm1 --size 10G",
             "storage volume create fast/db --size 1TiB",
             "storage volume create secret --size 10G --encrypt --key-file FILE"
-        )
-        {
-            name,
-            size,
-            order,
-            lenient,
-            serial,
-            PassphraseOptions.Encrypt,
-            PassphraseOptions.KeyFile,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var size = verb.Option<string>(
+            "--size",
+            "Its size, as in 10G; bytes without a unit. Up to 1PiB.",
+            isRequired: true,
+            alias: "-s"
+        );
+        var order = verb.Option<int>(
+            "--object-order",
+            "Data objects have two to this power bytes; 16 to 23.",
+            byDefault: _ => VolumeInfo.DefaultObjectOrder
+        );
+        var lenient = verb.Option<bool>("--if-not-exists", "An existing volume of that name and size is success.");
+        var serial = verb.Takes(VolumeSetCommand.Serial());
+        verb.Add(PassphraseOptions.Encrypt);
+        verb.Add(PassphraseOptions.KeyFile);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var wanted = VolumeName.Parse(run.Get(name));
@@ -73,20 +65,18 @@ internal static class VolumeChangeCommands
 
     public static Verb Remove()
     {
-        Argument<string> name = VolumeOutput.Name();
         var options = new RemovalOptions();
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes a volume: it goes to the trash, from where 'volume trash restore' brings it back.",
             "storage volume rm vm1",
             "storage volume rm vm1 --now"
-        )
-        {
-            name,
-            options.Now,
-            options.WithSnapshots,
-            options.Keep,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        verb.Add(options.Now);
+        verb.Add(options.WithSnapshots);
+        verb.Add(options.Keep);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveVolumeRequest
@@ -114,35 +104,30 @@ internal static class VolumeChangeCommands
 
     public static Verb Resize()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var size = new Option<string>("--size", "-s")
-        {
-            Description = "The new size, as in 20G; bytes without a unit. Up to 1PiB.",
-            Required = true,
-        };
-        var shrink = new Option<bool>("--allow-shrink")
-        {
-            Description = "Let the volume become smaller; what is beyond the new end is lost.",
-        };
-        var qemu = new Option<string?>("--qemu")
-        {
-            Description =
-                "Monitor (QMP) socket of the guest that uses the volume by NBD, to tell it the new size. Its disk "
-                + "has to have a reconnect delay.",
-            HelpName = "SOCKET",
-        };
-        return new Verb(
+        var verb = new Verb(
             "resize",
             "Changes a volume's size, and says what its clients have to do to see that.",
             "storage volume resize vm1 --size 20G",
             "storage volume resize vm1 --size 20G --qemu /run/vm1.qmp"
-        )
-        {
-            name,
-            size,
-            shrink,
-            qemu,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var size = verb.Option<string>(
+            "--size",
+            "The new size, as in 20G; bytes without a unit. Up to 1PiB.",
+            isRequired: true,
+            alias: "-s"
+        );
+        var shrink = verb.Option<bool>(
+            "--allow-shrink",
+            "Let the volume become smaller; what is beyond the new end is lost."
+        );
+        var qemu = verb.Option<string?>(
+            "--qemu",
+            "Monitor (QMP) socket of the guest that uses the volume by NBD, to tell it the new size. Its disk "
+                + "has to have a reconnect delay.",
+            "SOCKET"
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string text = run.Get(size)!;
@@ -189,9 +174,10 @@ internal static class VolumeChangeCommands
 
     public static Verb Rename()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var target = new Argument<string>("NEW") { Description = "The new name, in the same pool." };
-        return new Verb("rename", "Renames a volume.", "storage volume rename vm1 vm1-old") { name, target }.Does(
+        var verb = new Verb("rename", "Renames a volume.", "storage volume rename vm1 vm1-old");
+        var name = verb.Takes(VolumeOutput.Name());
+        var target = verb.Argument<string>("NEW", "The new name, in the same pool.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RenameVolumeRequest

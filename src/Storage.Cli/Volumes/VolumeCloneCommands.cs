@@ -14,28 +14,23 @@ internal static class VolumeCloneCommands
 
     public static Verb Clone()
     {
-        var parent = new Argument<string>("VOLUME@SNAPSHOT")
-        {
-            Description =
-                "What the clones begin as: NAME@SNAPSHOT, or POOL/NAME@SNAPSHOT for another pool than " + "'volumes'.",
-        };
-        var names = new Argument<string[]>("NEW")
-        {
-            Description = "The clones' names; POOL/NAME for another pool than 'volumes'.",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        Option<string> serial = VolumeSetCommand.Serial("For clones of a template that mounts its disks by it.");
-        return new Verb(
+        var verb = new Verb(
             "clone",
             "Makes volumes that begin as a snapshot. They take space only for what is written to them.",
             "storage volume clone golden@v1 vm1",
             "storage volume clone golden@v1 vm{001..100}"
-        )
-        {
-            parent,
-            names,
-            serial,
-        }.Does(
+        );
+        var parent = verb.Argument<string>(
+            "VOLUME@SNAPSHOT",
+            "What the clones begin as: NAME@SNAPSHOT, or POOL/NAME@SNAPSHOT for another pool than " + "'volumes'."
+        );
+        var names = verb.Argument<string[]>(
+            "NEW",
+            "The clones' names; POOL/NAME for another pool than 'volumes'.",
+            ArgumentArity.OneOrMore
+        );
+        var serial = verb.Takes(VolumeSetCommand.Serial("For clones of a template that mounts its disks by it."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string origin = run.Get(parent);
@@ -58,16 +53,14 @@ internal static class VolumeCloneCommands
 
     public static Verb Children()
     {
-        var name = new Argument<string>("VOLUME") { Description = "The volume, or one of its snapshots." };
-        return new Verb(
+        var verb = new Verb(
             "children",
             "The clones that were made of a volume's snapshots and still need them.",
             "storage volume children golden",
             "storage volume children golden@v1 --json"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Argument<string>("VOLUME", "The volume, or one of its snapshots.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 List<CloneEntry> clones = await run.ListAllAsync(

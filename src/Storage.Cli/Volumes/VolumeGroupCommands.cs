@@ -41,13 +41,10 @@ internal static class VolumeGroupCommands
 
     private static Verb Create()
     {
-        Argument<string> name = Name();
-        Argument<string[]> volumes = Volumes(ArgumentArity.ZeroOrMore, "Its volumes; they may be in several pools.");
-        return new Verb("create", "Makes a group.", "storage volume group create db db-data db-log")
-        {
-            name,
-            volumes,
-        }.Does(
+        var verb = new Verb("create", "Makes a group.", "storage volume group create db db-data db-log");
+        var name = verb.Takes(Name());
+        var volumes = verb.Takes(Volumes(ArgumentArity.ZeroOrMore, "Its volumes; they may be in several pools."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new CreateGroupRequest { Group = run.Get(name), Volumes = { run.Get(volumes) } };
@@ -64,13 +61,10 @@ internal static class VolumeGroupCommands
 
     private static Verb Add()
     {
-        Argument<string> name = Name();
-        Argument<string[]> volumes = Volumes(ArgumentArity.OneOrMore, "Volumes that are to belong to it as well.");
-        return new Verb("add", "Takes volumes into a group.", "storage volume group add db db-index")
-        {
-            name,
-            volumes,
-        }.Does(
+        var verb = new Verb("add", "Takes volumes into a group.", "storage volume group add db db-index");
+        var name = verb.Takes(Name());
+        var volumes = verb.Takes(Volumes(ArgumentArity.OneOrMore, "Volumes that are to belong to it as well."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new AddGroupVolumesRequest { Group = run.Get(name), Volumes = { run.Get(volumes) } };
@@ -87,21 +81,20 @@ internal static class VolumeGroupCommands
 
     private static Verb Remove()
     {
-        Argument<string> name = Name();
-        Argument<string[]> volumes = Volumes(
-            ArgumentArity.ZeroOrMore,
-            "Volumes that are not to belong to it any more. None: the group itself goes."
-        );
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Takes volumes out of a group, or removes the group. Volumes and snapshots stay.",
             "storage volume group rm db db-index",
             "storage volume group rm db"
-        )
-        {
-            name,
-            volumes,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        var volumes = verb.Takes(
+            Volumes(
+                ArgumentArity.ZeroOrMore,
+                "Volumes that are not to belong to it any more. None: the group itself goes."
+            )
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (run.Get(volumes).Length > 0)
@@ -137,15 +130,11 @@ internal static class VolumeGroupCommands
 
     private static Verb List()
     {
-        var pool = new Argument<string>("POOL")
-        {
-            Description = "The pool, or POOL/NAMESPACE.",
-            DefaultValueFactory = _ => VolumeName.DefaultPool,
-        };
-        return new Verb("ls", "The groups of a pool, with their volumes and snapshots.", "storage volume group ls")
-        {
-            pool,
-        }.Does(
+        var verb = new Verb("ls", "The groups of a pool, with their volumes and snapshots.", "storage volume group ls");
+        var pool = verb.Argument<string>("POOL", "The pool, or POOL/NAMESPACE.", byDefault: _ =>
+            VolumeName.DefaultPool
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string[] place = run.Get(pool).Split('/', 2);
@@ -173,20 +162,16 @@ internal static class VolumeGroupCommands
 
     private static Verb TakeSnapshot()
     {
-        Argument<string> name = SnapshotName();
-        var remove = new Option<bool>("--remove") { Description = "Remove that snapshot of all volumes instead." };
-        return new Verb(
+        var verb = new Verb(
             "snapshot",
             "Takes a snapshot of each of a group's volumes, all at one instant. Guests wait for a moment when they "
                 + "write.",
             "storage volume group snapshot db@monday",
             "storage volume group snapshot db@monday --remove"
-        )
-        {
-            name,
-            remove,
-        }
-            .WithFreeze()
+        );
+        var name = verb.Takes(SnapshotName());
+        var remove = verb.Option<bool>("--remove", "Remove that snapshot of all volumes instead.");
+        return verb.WithFreeze()
             .Does(
                 async (run, cancellation) =>
                 {
@@ -242,16 +227,14 @@ internal static class VolumeGroupCommands
 
     private static Verb RollBack()
     {
-        Argument<string> name = SnapshotName();
-        return new Verb(
+        var verb = new Verb(
             "rollback",
             "Makes the volumes what they were at a snapshot of their group; what was written since is lost. Detach "
                 + "them first.",
             "storage volume group rollback db@monday"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Takes(SnapshotName());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RollBackGroupRequest { Snapshot = run.Get(name) };

@@ -23,8 +23,9 @@ internal static class VolumeKeyCommands
 
     private static Verb List()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb("ls", "The key slots in use.", "storage volume key ls vm1") { name }.Does(
+        var verb = new Verb("ls", "The key slots in use.", "storage volume key ls vm1");
+        var name = verb.Takes(VolumeOutput.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 ListKeySlotsReply reply = await ListAsync(run, run.Get(name), cancellation);
@@ -79,19 +80,16 @@ internal static class VolumeKeyCommands
 
     private static Verb Remove()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var slot = new Option<int?>("--slot") { Description = "The slot, 0 to 31, if its passphrase is not known." };
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes a passphrase. Snapshots and copies of the volume that were made before still open with it.",
             "storage volume key rm vm1 --key-file old",
             "storage volume key rm vm1 --slot 0"
-        )
-        {
-            name,
-            PassphraseOptions.KeyFile,
-            slot,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        verb.Add(PassphraseOptions.KeyFile);
+        var slot = verb.Option<int?>("--slot", "The slot, 0 to 31, if its passphrase is not known.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveKeyRequest { Volume = run.Get(name), MustExist = true };
@@ -122,16 +120,14 @@ internal static class VolumeKeyCommands
 
     private static Verb Adopt()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb(
+        var verb = new Verb(
             "adopt",
             "Says that a volume holds a LUKS2 container, as cryptsetup makes them, which was copied there. Clients "
                 + "then see what is in it.",
             "storage volume key adopt vm1"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new AdoptContainerRequest { Volume = run.Get(name), Exclusive = true };

@@ -17,8 +17,9 @@ internal static class VolumeLockCommands
 
     private static Verb Show()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb("info", "Who holds the lock.", "storage volume lock info vm1") { name }.Does(
+        var verb = new Verb("info", "Who holds the lock.", "storage volume lock info vm1");
+        var name = verb.Takes(VolumeOutput.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new GetVolumeLockRequest { Volume = run.Get(name) };
@@ -39,20 +40,17 @@ internal static class VolumeLockCommands
 
     private static Verb Break()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var confirmed = new Option<bool>("--yes-i-really-mean-it")
-        {
-            Description = "Do it. Without this option the command says what becomes of the holder's clients.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "break",
             "Takes the lock away from its owner, who is fenced first. A dead gateway's lock needs no such help.",
             "storage volume lock break vm1 --yes-i-really-mean-it"
-        )
-        {
-            name,
-            confirmed,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var confirmed = verb.Option<bool>(
+            "--yes-i-really-mean-it",
+            "Do it. Without this option the command says what becomes of the holder's clients."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new BreakVolumeLockRequest

@@ -19,36 +19,29 @@ internal static class VolumeMapCommands
 
     public static Verb Map()
     {
-        Argument<string> name = VolumeOutput.Name();
-        var via = new Option<string?>("--via") { Description = "The transport; default: the first that works." };
-        via.AcceptOnlyFromAmong([.. Enum.GetValues<MapTransport>().Select(transport => Word(transport))]);
-        var readOnly = new Option<bool>("--read-only") { Description = "The device refuses writes." };
-        var blockSize = new Option<string?>("--block-size")
-        {
-            Description = "Bytes of a logical block: 512, the default, or 4096.",
-            HelpName = "BYTES",
-        };
-        var external = new Option<bool>("--external-mapper")
-        {
-            Description = "Leave the device's server to 'storage mapper run', which may run in another container.",
-        };
-        var persist = new Option<bool>("--persist") { Description = "Map it again at each boot, until 'unmap'." };
-        return new Verb(
+        var verb = new Verb(
             "map",
             "Makes a block device of a volume or snapshot on this machine, and prints its path.",
             "storage volume map vm1",
             "storage volume map vm1@monday",
             "storage volume map vm1 --persist --key-file /root/vm1.key"
-        )
-        {
-            name,
-            via,
-            readOnly,
-            blockSize,
-            persist,
-            external,
-            PassphraseOptions.KeyFile,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var via = verb.Option<string?>("--via", "The transport; default: the first that works.");
+        var readOnly = verb.Option<bool>("--read-only", "The device refuses writes.");
+        var blockSize = verb.Option<string?>(
+            "--block-size",
+            "Bytes of a logical block: 512, the default, or 4096.",
+            "BYTES"
+        );
+        var persist = verb.Option<bool>("--persist", "Map it again at each boot, until 'unmap'.");
+        var external = verb.Option<bool>(
+            "--external-mapper",
+            "Leave the device's server to 'storage mapper run', which may run in another container."
+        );
+        verb.Add(PassphraseOptions.KeyFile);
+        via.AcceptOnlyFromAmong([.. Enum.GetValues<MapTransport>().Select(transport => Word(transport))]);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string? keyFile = run.Get(PassphraseOptions.KeyFile);
@@ -81,24 +74,18 @@ internal static class VolumeMapCommands
 
     public static Verb Unmap()
     {
-        var what = new Argument<string>("DEVICE|VOLUME")
-        {
-            Description = "The device's path, or the volume as 'showmapped' names it.",
-        };
-        var force = new Option<bool>("--force")
-        {
-            Description = "Also while it is mounted or open: its users get errors, and lose what is not written yet.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "unmap",
             "Removes a volume's block device from this machine, also for the next boot.",
             "storage volume unmap /dev/ublkb0",
             "storage volume unmap vm1"
-        )
-        {
-            what,
-            force,
-        }.Does(
+        );
+        var what = verb.Argument<string>("DEVICE|VOLUME", "The device's path, or the volume as 'showmapped' names it.");
+        var force = verb.Option<bool>(
+            "--force",
+            "Also while it is mounted or open: its users get errors, and lose what is not written yet."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (run.Get(force))
@@ -179,18 +166,13 @@ internal static class VolumeMapCommands
 
     private static Verb Start()
     {
-        var wait = new Option<bool>("--wait")
-        {
-            Description = "Wait for the cluster for as long as it takes. Default: three minutes.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "start",
             "Restores the persistent maps and mounts, and starts the servers that others have lost.",
             "storage mapper start"
-        )
-        {
-            wait,
-        }.Does(
+        );
+        var wait = verb.Option<bool>("--wait", "Wait for the cluster for as long as it takes. Default: three minutes.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 TimeSpan patience = run.Get(wait) ? TimeSpan.MaxValue : s_clusterAtBoot;
@@ -232,15 +214,12 @@ internal static class VolumeMapCommands
 
     private static Verb Serve()
     {
-        var folder = new Argument<string>("FOLDER") { Description = "The map's folder." };
         var verb = new Verb(
             "serve",
             "Serves one device in the foreground. 'volume map' starts this by itself.",
             "storage mapper serve /run/storage-maps/UUID"
-        )
-        {
-            folder,
-        };
+        );
+        var folder = verb.Argument<string>("FOLDER", "The map's folder.");
         verb.IsDaemon = true;
         return verb.Does((run, _) => MapServer.RunAsync(run.Get(folder)));
     }

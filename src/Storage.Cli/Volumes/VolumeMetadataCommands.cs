@@ -22,10 +22,11 @@ internal static class VolumeMetadataCommands
 
     private static Verb Set()
     {
-        Argument<string> name = VolumeOutput.Name();
-        Argument<string> key = Key();
-        var value = new Argument<string>("VALUE") { Description = "Up to 4096 bytes." };
-        return new Verb("set", "Notes something.", "storage volume meta set vm1 owner alice") { name, key, value }.Does(
+        var verb = new Verb("set", "Notes something.", "storage volume meta set vm1 owner alice");
+        var name = verb.Takes(VolumeOutput.Name());
+        var key = verb.Takes(Key());
+        var value = verb.Argument<string>("VALUE", "Up to 4096 bytes.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ChangeVolumeMetadataRequest
@@ -43,13 +44,14 @@ internal static class VolumeMetadataCommands
 
     private static Verb Remove()
     {
-        Argument<string> name = VolumeOutput.Name();
-        Argument<string> key = Key();
-        return new Verb("rm", "Forgets something; no error if it was not noted.", "storage volume meta rm vm1 owner")
-        {
-            name,
-            key,
-        }.Does(
+        var verb = new Verb(
+            "rm",
+            "Forgets something; no error if it was not noted.",
+            "storage volume meta rm vm1 owner"
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var key = verb.Takes(Key());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ChangeVolumeMetadataRequest { Volume = run.Get(name), Remove = { run.Get(key) } };
@@ -63,8 +65,9 @@ internal static class VolumeMetadataCommands
 
     private static Verb List()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb("ls", "All that is noted.", "storage volume meta ls vm1") { name }.Does(
+        var verb = new Verb("ls", "All that is noted.", "storage volume meta ls vm1");
+        var name = verb.Takes(VolumeOutput.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 List<KeyValuePair<string, string>> notes = await run.ListAllAsync(

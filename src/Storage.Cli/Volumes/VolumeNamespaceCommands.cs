@@ -40,18 +40,16 @@ internal static class VolumeNamespaceCommands
 
     private static Verb Create()
     {
-        Argument<string> name = Name();
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Makes a namespace.",
             "storage volume namespace create fast/shop --max-size 500GiB --max-volumes 20",
             "storage volume create fast/shop/db --size 10GiB"
-        )
-        {
-            name,
-            s_size,
-            s_volumes,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        verb.Add(s_size);
+        verb.Add(s_volumes);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new CreateNamespaceRequest
@@ -76,20 +74,17 @@ internal static class VolumeNamespaceCommands
 
     private static Verb Set()
     {
-        Argument<string> name = Name();
-        Option<string?> tier = VolumeSetCommand.Tier("Where the data of its volumes without a preference should lie.");
-        return new Verb(
+        var verb = new Verb(
             "set",
             "Changes a namespace's limits or its tier preference. Volumes that are beyond the limits stay.",
             "storage volume namespace set fast/shop --max-size 1TiB",
             "storage volume namespace set vms/archive --tier slow"
-        )
-        {
-            name,
-            s_size,
-            s_volumes,
-            tier,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        verb.Add(s_size);
+        verb.Add(s_volumes);
+        var tier = verb.Takes(VolumeSetCommand.Tier("Where the data of its volumes without a preference should lie."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new SetNamespaceRequest { Namespace = run.Get(name) };
@@ -127,15 +122,9 @@ internal static class VolumeNamespaceCommands
 
     private static Verb List()
     {
-        var pool = new Argument<string>("POOL")
-        {
-            Description = "The pool.",
-            DefaultValueFactory = _ => VolumeName.DefaultPool,
-        };
-        return new Verb("ls", "A pool's namespaces, and how full they are.", "storage volume namespace ls fast")
-        {
-            pool,
-        }.Does(
+        var verb = new Verb("ls", "A pool's namespaces, and how full they are.", "storage volume namespace ls fast");
+        var pool = verb.Argument<string>("POOL", "The pool.", byDefault: _ => VolumeName.DefaultPool);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 List<Namespace> all = await run.ListAllAsync(
@@ -161,16 +150,14 @@ internal static class VolumeNamespaceCommands
 
     private static Verb Remove()
     {
-        Argument<string> name = Name();
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes an empty namespace, and ends the rights to it.",
             "storage volume namespace rm fast/shop"
-        )
-        {
-            name,
-            WaiverOptions.SkipUnreadable,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        verb.Add(WaiverOptions.SkipUnreadable);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveNamespaceRequest

@@ -10,16 +10,14 @@ internal static class VolumeOpenerCommands
 {
     public static Verb Reconnect()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb(
+        var verb = new Verb(
             "reconnect",
             "Lets a volume's NBD clients reconnect, so that they see its new size. A guest whose disk has no reconnect "
                 + "delay pauses, or loses the disk.",
             "storage volume reconnect vm1"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ReconnectVolumeRequest { Volume = run.Get(name) };
@@ -41,16 +39,14 @@ internal static class VolumeOpenerCommands
 
     public static Verb Disconnect()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb(
+        var verb = new Verb(
             "disconnect",
             "Forgets guests that are not connected and will not come back, so that their volume can be removed. "
                 + "Those that are connected stay.",
             "storage volume disconnect vm1"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new DisconnectVolumeRequest { Volume = run.Get(name) };

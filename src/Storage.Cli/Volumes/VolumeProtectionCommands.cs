@@ -9,15 +9,13 @@ internal static class VolumeProtectionCommands
 {
     public static Verb AcceptLapse()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb(
+        var verb = new Verb(
             "accept-lapse",
             "Says that a volume is meant to go without the schedule or mirror that it has lost.",
             "storage volume accept-lapse vm1"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new AcceptLapsesRequest { Volume = run.Get(name) };

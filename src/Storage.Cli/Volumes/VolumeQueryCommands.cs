@@ -11,27 +11,23 @@ internal static class VolumeQueryCommands
 {
     public static Verb List()
     {
-        var pool = new Argument<string?>("POOL")
-        {
-            Description = $"The pool, or POOL/NAMESPACE; default '{VolumeName.DefaultPool}'.",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        var protection = new Option<bool>("--protection")
-        {
-            Description = "Show each volume's last snapshot, backup and mirrored moment, and what has lapsed.",
-        };
-        var all = new Option<bool>("--all") { Description = "List all pools in which you may read volumes." };
-        return new Verb(
+        var verb = new Verb(
             "ls",
             "The volumes of a pool, or of all.",
             "storage volume ls --all",
             "storage volume ls fast --json"
-        )
-        {
-            pool,
-            protection,
-            all,
-        }.Does(
+        );
+        var pool = verb.Argument<string?>(
+            "POOL",
+            $"The pool, or POOL/NAMESPACE; default '{VolumeName.DefaultPool}'.",
+            ArgumentArity.ZeroOrOne
+        );
+        var protection = verb.Option<bool>(
+            "--protection",
+            "Show each volume's last snapshot, backup and mirrored moment, and what has lapsed."
+        );
+        var all = verb.Option<bool>("--all", "List all pools in which you may read volumes.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 if (run.Get(all) && run.Get(pool) is not null)
@@ -82,8 +78,9 @@ internal static class VolumeQueryCommands
 
     public static Verb Info()
     {
-        Argument<string> name = VolumeOutput.Name();
-        return new Verb("info", "What is known of a volume.", "storage volume info demo") { name }.Does(
+        var verb = new Verb("info", "What is known of a volume.", "storage volume info demo");
+        var name = verb.Takes(VolumeOutput.Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new GetVolumeRequest { Volume = run.Get(name), MeasureTiers = true };

@@ -9,22 +9,18 @@ internal static class VolumeSetCommand
 {
     public static Verb Build()
     {
-        Argument<string> name = VolumeOutput.Name();
-        Option<string?> tier = Tier("Where its data should lie; with 'auto', its namespace or its use decides.");
-        Option<string> serial = Serial("'auto' brings back the one that derives from its UUID.");
-        return new Verb(
+        var verb = new Verb(
             "set",
             "Sets a volume's serial number, or says in which tier of its pool its data should lie. The data follows in "
                 + "the background.",
             "storage volume set db --tier fast",
             "storage volume set db --tier auto",
             "storage volume set vm1 --serial WD-WCC4N1234567"
-        )
-        {
-            name,
-            tier,
-            serial,
-        }.Does(
+        );
+        var name = verb.Takes(VolumeOutput.Name());
+        var tier = verb.Takes(Tier("Where its data should lie; with 'auto', its namespace or its use decides."));
+        var serial = verb.Takes(Serial("'auto' brings back the one that derives from its UUID."));
+        return verb.Does(
             async (run, cancellation) =>
             {
                 Volume? volume = null;

@@ -28,18 +28,15 @@ internal static class VolumeSnapshotCommands
 
     private static Verb Create()
     {
-        Argument<string> name = Name();
-        return new Verb(
+        var verb = new Verb(
             "create",
             "Takes a snapshot. What was written before is in it, what is written after is not; nobody has to stop "
                 + "writing.",
             "storage volume snapshot create vm1@monday",
             "storage volume snapshot create vm1@monday --freeze"
-        )
-        {
-            name,
-        }
-            .WithFreeze()
+        );
+        var name = verb.Takes(Name());
+        return verb.WithFreeze()
             .Does(
                 async (run, cancellation) =>
                 {
@@ -59,8 +56,9 @@ internal static class VolumeSnapshotCommands
 
     private static Verb List()
     {
-        var name = new Argument<string>("VOLUME") { Description = "The volume." };
-        return new Verb("ls", "The snapshots of a volume.", "storage volume snapshot ls vm1") { name }.Does(
+        var verb = new Verb("ls", "The snapshots of a volume.", "storage volume snapshot ls vm1");
+        var name = verb.Argument<string>("VOLUME", "The volume.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 List<Snapshot> snapshots = await run.ListAllAsync(
@@ -102,15 +100,13 @@ internal static class VolumeSnapshotCommands
 
     private static Verb Remove()
     {
-        Argument<string> name = Name();
-        return new Verb(
+        var verb = new Verb(
             "rm",
             "Removes a snapshot; its space comes back in the background.",
             "storage volume snapshot rm vm1@monday"
-        )
-        {
-            name,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RemoveSnapshotRequest { Snapshot = run.Get(name), MustExist = true };

@@ -15,21 +15,15 @@ internal static class VolumeTopCommand
 
     public static Verb Build()
     {
-        var pool = new Argument<string>("POOL")
-        {
-            Description = "The pool.",
-            DefaultValueFactory = _ => VolumeName.DefaultPool,
-        };
-        return new Verb(
+        var verb = new Verb(
             "top",
             "The busiest volumes, live; one look where the output is no terminal. Gateways report volumes that were "
                 + "used during the last second.",
             "storage volume top",
             "storage volume top fast --json"
-        )
-        {
-            pool,
-        }.Does(
+        );
+        var pool = verb.Argument<string>("POOL", "The pool.", byDefault: _ => VolumeName.DefaultPool);
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new ListVolumeTrafficRequest { Pool = run.Get(pool) };

@@ -26,8 +26,9 @@ internal static class VolumeTrashCommands
 
     private static Verb List()
     {
-        Option<string> pool = Pool();
-        return new Verb("ls", "What is in the trash.", "storage volume trash ls") { pool }.Does(
+        var verb = new Verb("ls", "What is in the trash.", "storage volume trash ls");
+        var pool = verb.Takes(Pool());
+        return verb.Does(
             async (run, cancellation) =>
             {
                 List<TrashEntry> listed = await run.ListAllAsync(
@@ -56,18 +57,15 @@ internal static class VolumeTrashCommands
 
     private static Verb Restore()
     {
-        Argument<string> name = Name();
-        var target = new Option<string?>("--as") { Description = "Another name for it, if its own is taken." };
-        return new Verb(
+        var verb = new Verb(
             "restore",
             "Brings a removed volume back.",
             "storage volume trash restore vm1",
             "storage volume trash restore vm1 --as vm1-old"
-        )
-        {
-            name,
-            target,
-        }.Does(
+        );
+        var name = verb.Takes(Name());
+        var target = verb.Option<string?>("--as", "Another name for it, if its own is taken.");
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new RestoreFromTrashRequest
@@ -87,25 +85,22 @@ internal static class VolumeTrashCommands
 
     private static Verb Purge()
     {
-        var name = new Argument<string?>("VOLUME")
-        {
-            Description = "One volume, whether it has expired or not. None: all that have expired.",
-            Arity = ArgumentArity.ZeroOrOne,
-        };
-        var pool = new Option<string?>("--pool")
-        {
-            Description = "The pool. Default: 'volumes' for a named volume, else all pools of volumes.",
-        };
-        return new Verb(
+        var verb = new Verb(
             "purge",
             "Removes volumes for good and frees their space.",
             "storage volume trash purge",
             "storage volume trash purge vm1"
-        )
-        {
-            name,
-            pool,
-        }.Does(
+        );
+        var name = verb.Argument<string?>(
+            "VOLUME",
+            "One volume, whether it has expired or not. None: all that have expired.",
+            ArgumentArity.ZeroOrOne
+        );
+        var pool = verb.Option<string?>(
+            "--pool",
+            "The pool. Default: 'volumes' for a named volume, else all pools of volumes."
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 string? wanted = run.Get(name) switch

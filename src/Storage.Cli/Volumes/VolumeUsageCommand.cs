@@ -14,30 +14,25 @@ internal static class VolumeUsageCommand
 
     public static Verb Build()
     {
-        var names = new Argument<string[]>("VOLUME")
-        {
-            Description =
-                "NAME, or POOL/NAME for another pool than 'volumes'; several may be given. None: all volumes of "
-                + "the pool.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
-        var pool = new Option<string>("--pool")
-        {
-            Description =
-                "The pool of volumes that are named without one, or whose volumes are measured if none is named.",
-            DefaultValueFactory = _ => VolumeName.DefaultPool,
-        };
-        return new Verb(
+        var verb = new Verb(
             "du",
             "What volumes take, and their snapshots. Holes take nothing; each copy takes as much.",
             "storage volume du",
             "storage volume du vm1 fast/db --json"
-        )
-        {
-            names,
-            pool,
-        }.Does(
+        );
+        var names = verb.Argument<string[]>(
+            "VOLUME",
+            "NAME, or POOL/NAME for another pool than 'volumes'; several may be given. None: all volumes of "
+                + "the pool.",
+            ArgumentArity.ZeroOrMore,
+            byDefault: _ => []
+        );
+        var pool = verb.Option<string>(
+            "--pool",
+            "The pool of volumes that are named without one, or whose volumes are measured if none is named.",
+            byDefault: _ => VolumeName.DefaultPool
+        );
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var request = new MeasureVolumesRequest { Pool = run.Get(pool)!, Volumes = { run.Get(names) } };
