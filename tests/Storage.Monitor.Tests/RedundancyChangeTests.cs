@@ -29,6 +29,21 @@ public sealed class RedundancyChangeTests
     }
 
     [Fact]
+    public void WithoutAQuorumAConvertedPoolIsJudgedByThePgsOfItsTier()
+    {
+        _cluster.Set("redundancy", "4+2");
+        _cluster.Pass(4);
+        Assert.Equal(0, _cluster.Owner.PgCount);
+        HashSet<OsdId> silent = [.. _cluster.Map.Osds.Select(osd => osd.Id)];
+
+        Assert.Empty(Notifications.OsdRollCall.FindHarms(_cluster.Map, new HashSet<OsdId>()));
+        Assert.Equal(
+            KeyValuePair.Create(_cluster.Owner.Id, DataState.Unavailable),
+            Assert.Single(Notifications.OsdRollCall.FindHarms(_cluster.Map, silent))
+        );
+    }
+
+    [Fact]
     public void TheSameCommandPausesResumesAndTurnsBack()
     {
         _cluster.BytesPerGroup[1] = 1024;

@@ -38,6 +38,18 @@ internal sealed class OsdRollCall(
         }
     }
 
+    /// <summary>The pools that suffer while some OSDs are silent, by their ids; one may stand more than once.</summary>
+    public static KeyValuePair<long, DataState>[] FindHarms(ClusterMap map, ISet<OsdId> silent) =>
+        [
+            .. from pool in map.Pools
+            where pool.PgCount > 0 // a pool whose first tier was drained has none of its own
+            let worst = Enumerable
+                .Range(0, pool.PgCount)
+                .Max(seed => Judge(map, pool, map.Locate(new PgId(pool.Id, (uint)seed)).Acting, silent))
+            where worst != DataState.Healthy
+            select KeyValuePair.Create(pool.OwnerId, worst),
+        ];
+
     private static DataState Judge(ClusterMap map, PoolInfo pool, OsdId[] acting, ISet<OsdId> silent) =>
         map.Flags.HasFlag(ClusterFlags.Pause) || acting.Any(silent.Contains) || !map.AreEnough(pool, acting)
             ? DataState.Unavailable
@@ -81,15 +93,7 @@ internal sealed class OsdRollCall(
 
     private ClientOutlook Describe(ClusterMap map, HashSet<OsdId> silent)
     {
-        KeyValuePair<long, DataState>[] harms =
-        [
-            .. from pool in map.Pools
-            let worst = Enumerable
-                .Range(0, pool.PgCount)
-                .Max(seed => Judge(map, pool, map.Locate(new PgId(pool.Id, (uint)seed)).Acting, silent))
-            where worst != DataState.Healthy
-            select KeyValuePair.Create(pool.OwnerId, worst),
-        ];
+        KeyValuePair<long, DataState>[] harms = FindHarms(map, silent);
         if (harms.Length == 0)
         {
             return new ClientOutlook(
