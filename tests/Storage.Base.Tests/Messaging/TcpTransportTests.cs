@@ -204,8 +204,13 @@ public abstract class TransportTests(Carrier carrier)
             data.Release();
         });
         fixture.Await();
-        Assert.Contains("checksum", Assert.Single(warnings), StringComparison.Ordinal);
-        Assert.DoesNotContain(last.Trace, line => line.StartsWith("message", StringComparison.Ordinal));
+
+        // The loop is still closing the connection, and notes that.
+        fixture.Run(() =>
+        {
+            Assert.Contains("checksum", Assert.Single(warnings), StringComparison.Ordinal);
+            Assert.DoesNotContain(last.Trace, line => line.StartsWith("message", StringComparison.Ordinal));
+        });
     }
 
     [Fact]

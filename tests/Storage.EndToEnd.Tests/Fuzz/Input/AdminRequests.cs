@@ -44,7 +44,7 @@ internal sealed partial class AdminRequests(Extremes random, (string Host, int P
     [GeneratedRegex("address|host|port|url|endpoint|path|folder|file")]
     private static partial Regex Place();
 
-    private IMessage Make(MessageDescriptor type)
+    private IMessage Make(MessageDescriptor type, bool isNested = false)
     {
         IMessage message = type.Parser.ParseFrom([]);
         FieldDescriptor? alternative = type.RealOneofCount > 0 ? random.Pick([.. type.Oneofs[0].Fields]) : null;
@@ -52,13 +52,34 @@ internal sealed partial class AdminRequests(Extremes random, (string Host, int P
         {
             // A number that is left out is 0, which names an OSD.
             bool isLeftOut = field.RealContainingOneof is null ? random.OneIn(4) : field != alternative;
-            if (!isLeftOut || (_spares && field.Name == "osd"))
+            if (field.FieldType == FieldType.Message && field.MessageType == type)
+            {
+                // A message that holds its own kind would grow without end, so it gets one level of them.
+                if (!isLeftOut && !isNested)
+                {
+                    Nest(message, field);
+                }
+            }
+            else if (!isLeftOut || (_spares && field.Name == "osd"))
             {
                 Fill(message, field);
             }
         }
 
         return message;
+    }
+
+    private void Nest(IMessage message, FieldDescriptor field)
+    {
+        IMessage inner = Make(field.MessageType, isNested: true);
+        if (field.IsRepeated)
+        {
+            ((IList)field.Accessor.GetValue(message)).Add(inner);
+        }
+        else
+        {
+            field.Accessor.SetValue(message, inner);
+        }
     }
 
     private void Fill(IMessage message, FieldDescriptor field)
