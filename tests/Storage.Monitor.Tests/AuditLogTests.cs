@@ -52,6 +52,25 @@ public sealed class AuditLogTests
     }
 
     [Fact]
+    public void AReportUnderAGuessedIdDoesNotKeepAChangeOutOfTheLog()
+    {
+        var decoy = new AuditEntry
+        {
+            Who = "eve",
+            Reporter = "eve",
+            Action = "volume create",
+            Result = AuditResults.Ok,
+            Id = _lastId + 1,
+        };
+        _log.Append(decoy, 0);
+
+        Append("eve", "PoolRemove");
+        _log.Append(decoy, 0);
+
+        Assert.Equal(["volume create", "PoolRemove"], All.Select(entry => entry.Action));
+    }
+
+    [Fact]
     public void ASnapshotHasAllOfIt()
     {
         for (int i = 0; i < 1000; i++)

@@ -35,6 +35,11 @@ internal static class CommandWords
         .. "osd activate,osd deactivate,osd unlock".Split(','),
     ];
 
+    private static readonly string[] s_secretFiles =
+    [
+        .. "--key-file --new-key-file --secret-file --target-secret-file --tls-key-file --credentials".Split(' '),
+    ];
+
     private static readonly string[] s_neutral = ["--data", "--json", "--namespace"];
 
     /// <summary>The commands and groups that the rules name, each of which has to exist.</summary>
@@ -91,8 +96,7 @@ internal static class CommandWords
 
         string Show(string name, string value)
         {
-            bool hasPassword = name is "--smtp" && value.Contains('@', StringComparison.Ordinal);
-            if (!(AuditText.IsSecret(name) || hasPassword) || value.Length == 0)
+            if (value.Length == 0 || !(AuditText.IsSecret(name) || IsMisplacedSecret(name, value)))
             {
                 return ShellWord.Quote(value);
             }
@@ -105,6 +109,17 @@ internal static class CommandWords
     /// <summary>Whether a command does its work also when no monitor answers.</summary>
     /// <param name="action">Its words, as in <c>daemon stop</c>.</param>
     public static bool IsLocal(string action) => IsAmong(action, s_local);
+
+    // People type a secret in place of its file, and put passwords into addresses. The log itself takes those only out
+    // of a well-formed URL.
+    private static bool IsMisplacedSecret(string name, string value) =>
+        name switch
+        {
+            "--smtp" => value.Contains('@', StringComparison.Ordinal),
+            "--endpoint" or "URL" => value.LastIndexOf('@') is > 0 and var at
+                && (!value[..at].Contains("://", StringComparison.Ordinal) || value[..at].Any(char.IsWhiteSpace)),
+            _ => s_secretFiles.Contains(name) && value != "-" && !Path.Exists(value),
+        };
 
     private static bool IsRecorded(string action, string verb, string[] options) =>
         action switch

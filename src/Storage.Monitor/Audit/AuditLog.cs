@@ -24,7 +24,9 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
     private readonly LinkedList<Stored> _entries = [];
     private readonly Dictionary<string, Author> _authors = [];
     private readonly SortedSet<Author> _bySize = new(s_bySize);
-    private readonly HashSet<(string Author, ulong Id)> _ids = [];
+
+    // Callers choose the ids of what they report, and must not use up one that a monitor will give to their change.
+    private readonly HashSet<(string Author, ulong Id, bool IsReported)> _ids = [];
     private readonly Dictionary<(string Who, ulong Id), List<Stored>> _commands = [];
     private long _bytes;
 
@@ -32,7 +34,7 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
     public ulong Last { get; private set; }
 
     /// <summary>Whether an entry of the same author and id is kept.</summary>
-    public bool Contains(AuditEntry entry) => _ids.Contains((AuthorOf(entry), entry.Id));
+    public bool Contains(AuditEntry entry) => _ids.Contains((AuthorOf(entry), entry.Id, entry.Reporter.Length > 0));
 
     /// <summary>The entries between two numbers, which are left out themselves.</summary>
     public IEnumerable<AuditEntry> Between(ulong after, ulong before, bool newestFirst)
@@ -141,6 +143,7 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
         var stored = new Stored(entry.Sequence, entry.Id, clock, author, entry.ToByteArray())
         {
             Command = entry.CommandId == 0 ? null : CommandOf(entry),
+            IsReported = entry.Reporter.Length > 0,
         };
         if (stored.Command is { } command)
         {
@@ -149,7 +152,7 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
         }
 
         author.Entries.Enqueue(_entries.AddLast(stored));
-        _ids.Add((author.Name, entry.Id));
+        _ids.Add((author.Name, entry.Id, stored.IsReported));
         Resize(author, stored.Bytes.Length);
     }
 
@@ -157,7 +160,7 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
     {
         LinkedListNode<Stored> oldest = author.Entries.Dequeue();
         _entries.Remove(oldest);
-        _ids.Remove((author.Name, oldest.Value.Id));
+        _ids.Remove((author.Name, oldest.Value.Id, oldest.Value.IsReported));
         if (oldest.Value.Command is { } command)
         {
             List<Stored> parts = _commands[command];
@@ -182,6 +185,8 @@ public sealed class AuditLog(int mostBytes = AuditLog.MostBytes)
     private sealed record Stored(ulong Sequence, ulong Id, long Clock, Author Author, byte[] Bytes)
     {
         public (string Who, ulong Id)? Command { get; init; }
+
+        public bool IsReported { get; init; }
     }
 
     private sealed class Author(string name)

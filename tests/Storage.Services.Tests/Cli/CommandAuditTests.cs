@@ -22,7 +22,12 @@ public sealed class CommandAuditTests
     [InlineData("daemon stop s3.0", "daemon stop s3.0")]
     [InlineData("node stop", "node stop")]
     [InlineData("cluster shutdown", "cluster shutdown")]
-    [InlineData("cluster export state.bin --key-file pass", "cluster export state.bin --key-file=pass")]
+    [InlineData("cluster export state.bin --key-file /dev/null", "cluster export state.bin --key-file=/dev/null")]
+    [InlineData("cluster export state.bin --key-file -", "cluster export state.bin --key-file=-")]
+    [InlineData("cluster export state.bin --key-file hush", "cluster export state.bin --key-file=(hidden)")]
+    [InlineData("notify add ops --secret-file hush", "notify add ops --secret-file=(hidden)")]
+    [InlineData("s3 import ann:hush@old.test", "s3 import (hidden)")]
+    [InlineData("s3 import http://old.test", "s3 import http://old.test")]
     [InlineData("join hush", "join (hidden)")]
     [InlineData("cluster secure --token hush", "cluster secure --token=(hidden)")]
     [InlineData("notify add ops --webhook https://chat.test/hush", "notify add ops --webhook=(hidden)")]
@@ -42,6 +47,17 @@ public sealed class CommandAuditTests
         Assert.Empty(parsed.Errors);
         Assert.Equal(expected, entry is null ? null : AuditText.DeedOf(entry));
         Assert.DoesNotContain("hush", entry?.Reason ?? "", StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("https://ann:hush@old.test")]
+    [InlineData("https://ann:hush now@old.test")]
+    [InlineData("ann:hush@old.test/?from=http://x")]
+    public void APasswordInAnAddressIsNotRecorded(string url)
+    {
+        AuditEntry entry = CommandWords.Describe(StorageCommand.Parse(["s3", "import", url]), $"{url} is wrong")!;
+
+        Assert.DoesNotContain("hush", AuditText.Clean(entry).ToString(), StringComparison.Ordinal);
     }
 
     [Fact]
