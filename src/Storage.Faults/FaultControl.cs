@@ -11,6 +11,10 @@ public sealed class FaultControl(ClusterFile cluster)
 {
     private readonly FaultInjector _injector = new(cluster);
 
+    /// <summary>Gets the daemons that a fault is about to kill, pause or restart. It prevents that by throwing.
+    /// </summary>
+    public Func<string[], CancellationToken, Task>? BeforeStop { get; init; }
+
     /// <summary>Injects a fault, which heals by itself when its time is up.</summary>
     /// <param name="request">The fault. Its targets and peers are selectors: <see cref="FaultTargets.Syntax"/>.</param>
     /// <param name="admin">Is asked who leads, if a selector needs that.</param>
@@ -52,6 +56,11 @@ public sealed class FaultControl(ClusterFile cluster)
         )
         {
             throw new OperatorException($"{wrong} has no disk that holds objects; name an OSD.");
+        }
+
+        if (BeforeStop is not null && request.Kind is FaultKind.Kill or FaultKind.Pause or FaultKind.Restart)
+        {
+            await BeforeStop([.. targets], cancellation);
         }
 
         request = request with { Targets = targets, Peers = peers };

@@ -362,7 +362,13 @@ internal static class FaultCommands
     )
     {
         Random random = seed is not null && run.Get(seed) is { } number ? new Random(number) : new Random();
-        InjectedFault fault = await new FaultControl(run.Cluster).InjectAsync(request, run.Admin, random, cancellation);
+
+        // A script times its faults, so it must not wait for a forecast.
+        var control = new FaultControl(run.Cluster)
+        {
+            BeforeStop = OutagePrompt.HasPerson() ? run.Outages.BeforeStopAsync : null,
+        };
+        InjectedFault fault = await control.InjectAsync(request, run.Admin, random, cancellation);
         string time = Durations.Exact(request.Duration);
         run.Print(
             fault,

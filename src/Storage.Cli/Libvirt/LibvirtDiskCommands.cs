@@ -74,6 +74,14 @@ internal static class LibvirtDiskCommands
                     setup.OpenHook(ServiceCalls.Warn),
                     setup.ConnectAsync
                 );
+                if (
+                    OutagePrompt.HasPerson()
+                    && await removal.FindEffectAsync(run.Get(guest), run.Get(volume), cancellation) is { } effect
+                )
+                {
+                    await run.Outages.AnnounceAsync(effect, cancellation);
+                }
+
                 GuestDiskState disk = await removal.RunAsync(run.Get(guest), run.Get(volume), cancellation);
                 Print(run, disk, $"guest {disk.Guest} no longer has volume {disk.Volume} as {disk.Target}");
             }

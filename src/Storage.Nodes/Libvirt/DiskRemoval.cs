@@ -13,6 +13,21 @@ public sealed class DiskRemoval(LibvirtSetup setup, Virsh virsh, LibvirtHook hoo
 {
     private readonly HookRecords _records = new(setup.Folder);
 
+    /// <summary>Says what a running guest would lose. It takes no lock, since a person may ponder the answer.</summary>
+    /// <param name="guestName">The guest's name or UUID.</param>
+    /// <param name="name">The volume, or the disk's target.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>Null if the guest does not run with that disk.</returns>
+    /// <exception cref="OperatorException">The guest has no such disk.</exception>
+    public async Task<string?> FindEffectAsync(string guestName, string name, CancellationToken cancellation)
+    {
+        GuestDefinitions guest = await GuestDefinitions.ReadAsync(virsh, guestName, cancellation);
+        LibvirtDisk[] disks = await FindAsync(guest, name, cancellation);
+        return guest.Live?.Disks.FirstOrDefault(disks.Contains) is { } live
+            ? $"the running guest {guest.Now.Name} loses its disk {live.Target}, even if it has mounted it"
+            : null;
+    }
+
     /// <summary>Does it.</summary>
     /// <param name="guestName">The guest's name or UUID.</param>
     /// <param name="name">The volume, or the disk's target.</param>
