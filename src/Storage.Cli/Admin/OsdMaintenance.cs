@@ -125,20 +125,16 @@ internal static class OsdMaintenance
 
     private static Verb AddBucket()
     {
-        var name = new Argument<string>("NAME") { Description = "The new bucket's name." };
-        var type = new Argument<string>("TYPE") { Description = "host, rack, row, datacenter, root, …" };
-        Argument<string[]> location = LocationArgument();
-        location.DefaultValueFactory = _ => []; // a root has nothing above it
-        return new Verb(
+        var verb = new Verb(
             "add-bucket",
             "Adds a bucket to the CRUSH hierarchy.",
             "storage crush add-bucket rack1 rack root=default"
-        )
-        {
-            name,
-            type,
-            location,
-        }.Does(
+        );
+        var name = verb.Argument<string>("NAME", "The new bucket's name.");
+        var type = verb.Argument<string>("TYPE", "host, rack, row, datacenter, root, …");
+        var location = verb.Takes(LocationArgument());
+        location.DefaultValueFactory = _ => []; // a root has nothing above it
+        return verb.Does(
             async (run, cancellation) =>
             {
                 var add = new CrushBucketAdd { Name = run.Get(name), Type = run.Get(type) };
@@ -264,29 +260,18 @@ internal static class OsdMaintenance
                 });
             }
         );
-        var name = new Argument<string>("NAME") { Description = "The rule's name." };
-        var root = new Argument<string>("ROOT") { Description = "Where to start, as default." };
-        var domain = new Argument<string>("DOMAIN")
-        {
-            Description = "No two copies share one of these: osd, host, rack, …",
-        };
-        var deviceClass = new Argument<string>("CLASS")
-        {
-            Description = "Only devices of this class.",
-            Arity = ArgumentArity.ZeroOrOne,
-            DefaultValueFactory = _ => "",
-        };
-        Verb create = new Verb(
+        var create = new Verb(
             "create-replicated",
             "Makes a rule for pools of copies.",
             "storage crush rule create-replicated fast default host ssd"
-        )
-        {
-            name,
-            root,
-            domain,
-            deviceClass,
-        }.Does(
+        );
+        var name = create.Argument<string>("NAME", "The rule's name.");
+        var root = create.Argument<string>("ROOT", "Where to start, as default.");
+        var domain = create.Argument<string>("DOMAIN", "No two copies share one of these: osd, host, rack, …");
+        var deviceClass = create.Argument<string>("CLASS", "Only devices of this class.", ArgumentArity.ZeroOrOne, _ =>
+            ""
+        );
+        create.Does(
             (run, cancellation) =>
                 EditAsync(
                     run,
@@ -303,8 +288,9 @@ internal static class OsdMaintenance
                     cancellation
                 )
         );
-        var removed = new Argument<string>("NAME") { Description = "A rule that no pool uses." };
-        Verb remove = new Verb("rm", "Removes a rule.", "storage crush rule rm fast") { removed }.Does(
+        var remove = new Verb("rm", "Removes a rule.", "storage crush rule rm fast");
+        var removed = remove.Argument<string>("NAME", "A rule that no pool uses.");
+        remove.Does(
             (run, cancellation) => EditAsync(run, new CrushEditRequest { RemoveRule = run.Get(removed) }, cancellation)
         );
         return StorageCommand.Group("rule", "Placement rules.", list, create, remove);

@@ -148,16 +148,14 @@ internal static class StatusCommands
 
     public static Command Log()
     {
-        var count = new Argument<uint>("COUNT") { Description = "How many entries.", DefaultValueFactory = _ => 50 };
-        Verb last = new Verb(
+        var last = new Verb(
             "last",
             "The newest entries of the cluster's log, oldest first.",
             "storage log last",
             "storage log last 200 --json"
-        )
-        {
-            count,
-        }.Does(
+        );
+        var count = last.Argument<uint>("COUNT", "How many entries.", byDefault: _ => 50);
+        last.Does(
             async (run, cancellation) =>
             {
                 LogLastReply reply = await run

@@ -48,8 +48,7 @@ internal static class ScheduleChangeCommands
 
         void Add<T>(string flag, string? value, string help, Action<UpdateScheduleRequest, T> write)
         {
-            var option = new Option<T>(flag) { Description = help, HelpName = value };
-            verb.Add(option);
+            var option = verb.Option<T>(flag, help, value);
             readers.Add(
                 (run, request) =>
                 {

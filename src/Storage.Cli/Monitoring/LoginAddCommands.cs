@@ -83,18 +83,20 @@ internal static class LoginAddCommands
     // Adds what both kinds have.
     private static Verb Complete(Verb verb, string urlHelp, string secretHelp, Func<Invocation, LoginProvider> read)
     {
-        Argument<string> name = Provider();
-        var url = new Argument<string>("URL") { Description = urlHelp };
-        Option<string?> secret = Text("--secret-file", "FILE", $"Holds {secretHelp}; - for standard input."),
-            authority = Text("--ca-file", "FILE", "The provider's authorities, as PEM. Default: those of the system."),
-            limit = Text("--out-within", "TIME", "End a login that was not confirmed for so long. Default: 5m.");
-        var replace = new Option<bool>("--replace") { Description = "Replace all settings if the name is taken." };
-        verb.Add(name);
-        verb.Add(url);
-        verb.Add(secret);
-        verb.Add(authority);
-        verb.Add(limit);
-        verb.Add(replace);
+        var name = verb.Takes(Provider());
+        var url = verb.Argument<string>("URL", urlHelp);
+        var secret = verb.Option<string?>("--secret-file", $"Holds {secretHelp}; - for standard input.", "FILE");
+        var authority = verb.Option<string?>(
+            "--ca-file",
+            "The provider's authorities, as PEM. Default: those of the system.",
+            "FILE"
+        );
+        var limit = verb.Option<string?>(
+            "--out-within",
+            "End a login that was not confirmed for so long. Default: 5m.",
+            "TIME"
+        );
+        var replace = verb.Option<bool>("--replace", "Replace all settings if the name is taken.");
         return verb.Does(
             async (run, cancellation) =>
             {

@@ -32,49 +32,47 @@ internal static class NotifyCommands
             "storage notify add alive --heartbeat https://watch.example.org/ping/storage"
         );
         var name = verb.Takes(Name());
-        var webhook = verb.Takes(Text("--webhook", "URL", "Post each message there."));
-        var format = verb.Takes(
-            Text(
-                "--format",
-                "FORMAT",
-                "json, slack, teams, ntfy or alertmanager. Default: by the URL's host, else json."
-            )
+        var webhook = verb.Option<string?>("--webhook", "Post each message there.", "URL");
+        var format = verb.Option<string?>(
+            "--format",
+            "json, slack, teams, ntfy or alertmanager. Default: by the URL's host, else json.",
+            "FORMAT"
         );
         var mail = verb.Option<string[]>("--mail", "Send mail there; may be repeated.", "ADDRESS");
-        var smtp = verb.Takes(Text("--smtp", "HOST[:PORT]", "The mail server. Default: each monitor's own host."));
-        var from = verb.Takes(
-            Text("--from", "ADDRESS", "The sender. Default: the user if that is an address, else the first recipient.")
+        var smtp = verb.Option<string?>("--smtp", "The mail server. Default: each monitor's own host.", "HOST[:PORT]");
+        var from = verb.Option<string?>(
+            "--from",
+            "The sender. Default: the user if that is an address, else the first recipient.",
+            "ADDRESS"
         );
-        var user = verb.Takes(Text("--smtp-user", "USER", "Log in at the mail server."));
-        var secret = verb.Takes(
-            Text(
-                "--secret-file",
-                "FILE",
-                "Holds that user's password, or a webhook's bearer token; - for standard input."
-            )
+        var user = verb.Option<string?>("--smtp-user", "Log in at the mail server.", "USER");
+        var secret = verb.Option<string?>(
+            "--secret-file",
+            "Holds that user's password, or a webhook's bearer token; - for standard input.",
+            "FILE"
         );
-        var tls = verb.Takes(
-            Text(
-                "--tls",
-                "MODE",
-                "For mail: starttls, implicit or none. Default: none on loopback, implicit on port 465, else starttls."
-            )
+        var tls = verb.Option<string?>(
+            "--tls",
+            "For mail: starttls, implicit or none. Default: none on loopback, implicit on port 465, else starttls.",
+            "MODE"
         );
-        var heartbeat = verb.Takes(
-            Text(
-                "--heartbeat",
-                "URL",
-                "Call this URL while the monitors have a quorum, so that its silence can alarm you."
-            )
+        var heartbeat = verb.Option<string?>(
+            "--heartbeat",
+            "Call this URL while the monitors have a quorum, so that its silence can alarm you.",
+            "URL"
         );
-        var every = verb.Takes(Text("--every", "TIME", "Between heartbeats. Default: 1m."));
-        var authority = verb.Takes(
-            Text("--ca-file", "FILE", "The server's authorities, as PEM. Default: those of each monitor's host.")
+        var every = verb.Option<string?>("--every", "Between heartbeats. Default: 1m.", "TIME");
+        var authority = verb.Option<string?>(
+            "--ca-file",
+            "The server's authorities, as PEM. Default: those of each monitor's host.",
+            "FILE"
         );
-        var severity = verb.Takes(
-            Text("--min-severity", "LEVEL", "critical: send only errors and what harms clients. Default: warning.")
+        var severity = verb.Option<string?>(
+            "--min-severity",
+            "critical: send only errors and what harms clients. Default: warning.",
+            "LEVEL"
         );
-        var label = verb.Takes(Text("--label", "TEXT", "What messages call this cluster."));
+        var label = verb.Option<string?>("--label", "What messages call this cluster.", "TEXT");
         var replace = verb.Option<bool>("--replace", "Change the receiver if its name is taken.");
         return verb.Does(
             async (run, cancellation) =>
@@ -103,9 +101,6 @@ internal static class NotifyCommands
                 );
             }
         );
-
-        static Option<string?> Text(string option, string value, string description) =>
-            new(option) { Description = description, HelpName = value };
     }
 
     private static Verb List() =>

@@ -74,28 +74,20 @@ internal static class NodeCommands
 
     public static Verb Join()
     {
-        var token = new Argument<string>("TOKEN")
-        {
-            Description = "As 'cluster create' or 'token create' printed it; - for standard input. A node needs none.",
-            DefaultValueFactory = _ => "",
-        };
-        var without = new Option<bool>("--no-monitor")
-        {
-            Description = "Run no monitor here, though there are too few.",
-        };
-        return AddTo(
-                new Verb(
-                    "join",
-                    "Makes this machine a node of a cluster. Again on a node: finishes that, or tells the "
-                        + "cluster its new address.",
-                    "storage join TOKEN --location rack=r2",
-                    "storage join --address 10.0.0.22"
-                )
-                {
-                    token,
-                    without,
-                }
-            )
+        var verb = new Verb(
+            "join",
+            "Makes this machine a node of a cluster. Again on a node: finishes that, or tells the "
+                + "cluster its new address.",
+            "storage join TOKEN --location rack=r2",
+            "storage join --address 10.0.0.22"
+        );
+        var token = verb.Argument<string>(
+            "TOKEN",
+            "As 'cluster create' or 'token create' printed it; - for standard input. A node needs none.",
+            byDefault: _ => ""
+        );
+        var without = verb.Option<bool>("--no-monitor", "Run no monitor here, though there are too few.");
+        return AddTo(verb)
             .Does(
                 async (run, cancellation) =>
                 {

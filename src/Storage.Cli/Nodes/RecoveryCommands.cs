@@ -102,33 +102,23 @@ internal static class RecoveryCommands
 
     public static Verb Rebuild()
     {
-        var fromOsds = new Option<bool>("--from-osds")
-        {
-            Description = "Take the map from the OSDs, which have to run.",
-            Required = true,
-        };
-        var recoveryFile = new Option<string[]>("--recovery-file")
-        {
-            Description =
-                "The authority's key, as 'cluster create' or 'authority begin' wrote it; during a replacement, give "
+        var verb = new Verb(
+            "rebuild",
+            "Makes a monitor here for a cluster that has lost half of its monitors or more.",
+            "storage mon rebuild --from-osds --recovery-file storage-recovery-1a2b3c4d.pem"
+        );
+        verb.Option<bool>("--from-osds", "Take the map from the OSDs, which have to run.", isRequired: true);
+        var recoveryFile = verb.Option<string[]>(
+            "--recovery-file",
+            "The authority's key, as 'cluster create' or 'authority begin' wrote it; during a replacement, give "
                 + "both files. A machine that ran a monitor needs none.",
-            HelpName = "FILE",
-        };
+            "FILE"
+        );
+        verb.Add(s_osds);
+        verb.Add(s_sure);
+        verb.Add(s_withoutKeys);
         return NodeOptions
-            .AddTo(
-                new Verb(
-                    "rebuild",
-                    "Makes a monitor here for a cluster that has lost half of its monitors or more.",
-                    "storage mon rebuild --from-osds --recovery-file storage-recovery-1a2b3c4d.pem"
-                )
-                {
-                    fromOsds,
-                    recoveryFile,
-                    s_osds,
-                    s_sure,
-                    s_withoutKeys,
-                }
-            )
+            .AddTo(verb)
             .Does(
                 (run, cancellation) =>
                 {

@@ -90,28 +90,22 @@ internal static class MirrorCommands
 
     private static Verb Disable()
     {
-        var force = new Option<bool>("--force") { Description = "At the secondary: without asking the peer." };
-        return ForEach(
-            new Verb(
-                "disable",
-                "Ends mirroring at this site, and leaves ordinary volumes. The peer keeps what it has.",
-                "storage mirror disable db"
-            )
-            {
-                force,
-            },
-            (run, mirrors, caller, cancellation) =>
-                mirrors.DisableAsync(
-                    new()
-                    {
-                        Name = run.Get(s_name),
-                        Force = run.Get(force),
-                        MustExist = true,
-                    },
-                    caller,
-                    cancellation
-                )
+        var verb = new Verb(
+            "disable",
+            "Ends mirroring at this site, and leaves ordinary volumes. The peer keeps what it has.",
+            "storage mirror disable db"
         );
+        var force = verb.Option<bool>("--force", "At the secondary: without asking the peer.");
+        return ForEach(verb, (run, mirrors, caller, cancellation) => mirrors.DisableAsync(
+                new()
+                {
+                    Name = run.Get(s_name),
+                    Force = run.Get(force),
+                    MustExist = true,
+                },
+                caller,
+                cancellation
+            ));
     }
 
     private static Verb Pause(string verb, bool isPaused) =>
@@ -127,22 +121,15 @@ internal static class MirrorCommands
 
     private static Verb Promote()
     {
-        var force = new Option<bool>("--force")
-        {
-            Description = "The other site is lost: go on from the newest whole copy.",
-        };
-        return ForEach(
-            new Verb(
-                "promote",
-                "Makes this site the primary, with all that the demoted peer has.",
-                "storage mirror promote db",
-                "storage mirror promote volumes/ --force"
-            )
-            {
-                force,
-            },
-            (run, mirrors, caller, cancellation) =>
-                mirrors.PromoteAsync(new() { Name = run.Get(s_name), Force = run.Get(force) }, caller, cancellation)
+        var verb = new Verb(
+            "promote",
+            "Makes this site the primary, with all that the demoted peer has.",
+            "storage mirror promote db",
+            "storage mirror promote volumes/ --force"
+        );
+        var force = verb.Option<bool>("--force", "The other site is lost: go on from the newest whole copy.");
+        return ForEach(verb, (run, mirrors, caller, cancellation) =>
+            mirrors.PromoteAsync(new() { Name = run.Get(s_name), Force = run.Get(force) }, caller, cancellation)
         );
     }
 
@@ -170,19 +157,15 @@ internal static class MirrorCommands
 
     private static Verb Test()
     {
-        var end = new Option<bool>("--end") { Description = "Remove the clones." };
-        return ForEach(
-            new Verb(
-                "test-failover",
-                "Makes writable clones VOLUME-test of the newest copy. Mirroring goes on.",
-                "storage mirror test-failover db",
-                "storage mirror test-failover db --end"
-            )
-            {
-                end,
-            },
-            (run, mirrors, caller, cancellation) =>
-                mirrors.TestFailoverAsync(new() { Name = run.Get(s_name), End = run.Get(end) }, caller, cancellation)
+        var verb = new Verb(
+            "test-failover",
+            "Makes writable clones VOLUME-test of the newest copy. Mirroring goes on.",
+            "storage mirror test-failover db",
+            "storage mirror test-failover db --end"
+        );
+        var end = verb.Option<bool>("--end", "Remove the clones.");
+        return ForEach(verb, (run, mirrors, caller, cancellation) =>
+            mirrors.TestFailoverAsync(new() { Name = run.Get(s_name), End = run.Get(end) }, caller, cancellation)
         );
     }
 

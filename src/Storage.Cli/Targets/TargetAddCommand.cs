@@ -18,27 +18,31 @@ internal static class TargetAddCommand
             "storage target add vm1 --iscsi --initiator iqn.2004-10.com.example:node1 --chap"
         );
         var volume = verb.Takes(TargetCommands.Volume());
-        var nvme = verb.Takes(Flag("--nvme", "Export it by NVMe/TCP."));
-        var iscsi = verb.Takes(Flag("--iscsi", "Export it by iSCSI."));
+        var nvme = verb.Option<bool>("--nvme", "Export it by NVMe/TCP.");
+        var iscsi = verb.Option<bool>("--iscsi", "Export it by iSCSI.");
         var hosts = verb.Takes(TargetCommands.Hosts("A host that may use it, by its name; may be repeated."));
         var blockSize = verb.Option<string?>(
             "--block-size",
             "Bytes of a logical block. Default: 512, which ESXi needs.",
             "512|4096"
         );
-        var readOnly = verb.Takes(Flag("--read-only", "No host may write."));
+        var readOnly = verb.Option<bool>("--read-only", "No host may write.");
         var chap = verb.Option<bool>(
             "--chap",
             "The hosts must authenticate, by CHAP or DH-HMAC-CHAP. Each gets a random secret.",
             alias: "--dhchap"
         );
-        var mutual = verb.Takes(Flag("--mutual", "As --chap, and the target authenticates too."));
-        var tls = verb.Takes(Flag("--tls", "The hosts must use TLS (NVMe only). Each gets a random key."));
-        var user = verb.Takes(Text("--chap-user", "NAME", "The hosts' CHAP name. Default: initiator."));
-        var targetUser = verb.Takes(Text("--target-user", "NAME", "The target's CHAP name. Default: target."));
-        var secret = verb.Takes(Text("--secret-file", "FILE", "As --chap, with this secret; '-' is standard input."));
-        var targetSecret = verb.Takes(Text("--target-secret-file", "FILE", "As --mutual, with this secret."));
-        var tlsKey = verb.Takes(Text("--tls-key-file", "FILE", "As --tls, with this key."));
+        var mutual = verb.Option<bool>("--mutual", "As --chap, and the target authenticates too.");
+        var tls = verb.Option<bool>("--tls", "The hosts must use TLS (NVMe only). Each gets a random key.");
+        var user = verb.Option<string?>("--chap-user", "The hosts' CHAP name. Default: initiator.", "NAME");
+        var targetUser = verb.Option<string?>("--target-user", "The target's CHAP name. Default: target.", "NAME");
+        var secret = verb.Option<string?>(
+            "--secret-file",
+            "As --chap, with this secret; '-' is standard input.",
+            "FILE"
+        );
+        var targetSecret = verb.Option<string?>("--target-secret-file", "As --mutual, with this secret.", "FILE");
+        var tlsKey = verb.Option<string?>("--tls-key-file", "As --tls, with this key.", "FILE");
         return verb.Does(
             async (run, cancellation) =>
             {
@@ -79,11 +83,6 @@ internal static class TargetAddCommand
             }
         );
     }
-
-    private static Option<bool> Flag(string name, string description) => new(name) { Description = description };
-
-    private static Option<string?> Text(string name, string helpName, string description) =>
-        new(name) { Description = description, HelpName = helpName };
 
     private static string ReadSecret(string? file) => file is null ? "" : UserText.ReadSecret(file, LongestSecretFile);
 }
