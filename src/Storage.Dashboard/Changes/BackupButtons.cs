@@ -27,7 +27,8 @@ internal static class BackupButtons
             "volume backup target add",
             Privilege.Admin,
             "{name} {bucket} --endpoint={endpoint}? --region={region} --access-key={access} --secret-key={secret} "
-                + "--passphrase={=passphrase}? --allow={allow}? --create-bucket? --read-only?",
+                + "--passphrase={=passphrase}? --allow={allow}? --ca-pem={#authority}? --create-bucket? "
+                + "--read-only?",
             AddTargetAsync
         )
         {
@@ -38,6 +39,7 @@ internal static class BackupButtons
                 ("--access-key", ""),
                 ("--secret-key", "--credentials=FILE"),
                 ("--passphrase", "--key-file=FILE"),
+                ("--ca-pem", "--ca-file=FILE"),
             ],
         },
         new("volume backup target rm", Privilege.Admin, "!{name}", async run =>
@@ -105,6 +107,7 @@ internal static class BackupButtons
             SecretKey = form.Option("secret-key"),
             Passphrase = Google.Protobuf.ByteString.CopyFromUtf8(form.FindOption("passphrase") ?? ""),
             Allow = { form.FindOption("allow")?.Split([',', ' '], StringSplitOptions.RemoveEmptyEntries) ?? [] },
+            CaPem = form.FindAuthorities(),
             CreateBucket = form.Has("create-bucket"),
             ReadOnly = form.Has("read-only"),
         };

@@ -73,6 +73,20 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     public int? FindCount(string name, string units) =>
         FindOption(name) is { } text ? (int)Math.Min(Amount.ParseCount(text, units), int.MaxValue) : null;
 
+    /// <summary>The certificates that were pasted for <c>--ca-pem</c>; empty for none.</summary>
+    /// <exception cref="OperatorException">The text is something else.</exception>
+    public string FindAuthorities()
+    {
+        try
+        {
+            return Security.OutsideTrust.Check(FindOption("ca-pem") ?? "", "the field 'Private authority'");
+        }
+        catch (FormatException e)
+        {
+            throw new OperatorException(e.Message + ".", e);
+        }
+    }
+
     /// <summary>Whether the change has an option without a value, such as <c>read-only</c>.</summary>
     public bool Has(string flag) => Options.Contains($"--{flag}");
 

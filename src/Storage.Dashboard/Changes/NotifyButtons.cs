@@ -12,11 +12,12 @@ internal static class NotifyButtons
             "notify add",
             Privilege.Admin,
             "{name} --webhook={webhook}? --format={format}? --heartbeat={heartbeat}? --mail={mail}? --smtp={smtp}? "
-                + "--from={from}? --tls={tls}? --smtp-user={user}? --secret={secret}? --label={label}?",
+                + "--from={from}? --tls={tls}? --smtp-user={user}? --secret={secret}? --label={label}? "
+                + "--min-severity={severity}? --ca-pem={#authority}?",
             AddAsync
         ) with
         {
-            Secrets = [("--secret", "--secret-file=FILE")],
+            Secrets = [("--secret", "--secret-file=FILE"), ("--ca-pem", "--ca-file=FILE")],
         },
         ClusterButtons.Of("notify test", Privilege.Admin, "{name}", async (admin, run) =>
             (await ReceiverTrial.RunAsync(run.Cluster, admin, run.Subject, CancellationToken.None)).Message
@@ -43,6 +44,8 @@ internal static class NotifyButtons
             User = form.FindOption("smtp-user"),
             Secret = form.FindOption("secret"),
             Label = form.FindOption("label"),
+            MinSeverity = form.FindOption("min-severity"),
+            Authority = form.FindAuthorities(),
         };
         await admin.NotifyAddAsync(new() { Receiver = choices.ToReceiver() });
         return $"receiver {run.Subject} is added; press Test to try it";

@@ -61,6 +61,22 @@ public sealed class DashboardPrivilegeTests
         );
 
     [Fact]
+    public void APastedAuthorityIsShownAsAFileAndAPrivateKeyIsRefused()
+    {
+        const string Pasted = "&authority=-----BEGIN PRIVATE KEY-----hush";
+        Change receiver = Read("verb=notify add&name=ops&mail=a@b.test&severity=critical" + Pasted);
+        Change target = Read("verb=volume backup target add&name=far&bucket=b&region=r&access=a&secret=s" + Pasted);
+
+        Assert.EndsWith(" --min-severity=critical --ca-file=FILE", receiver.ToString(), StringComparison.Ordinal);
+        Assert.EndsWith(" --credentials=FILE --ca-file=FILE", target.ToString(), StringComparison.Ordinal);
+        Assert.Equal(
+            "the field 'Private authority' has a private key; give only the certificate.",
+            Assert.Throws<OperatorException>(target.FindAuthorities).Message
+        );
+        Assert.Empty(Read("verb=notify add&name=ops&mail=a@b.test&authority= ").FindAuthorities());
+    }
+
+    [Fact]
     public void SecretsAreShownAsTheCommandTakesThem()
     {
         Assert.Equal("storage mirror peer import TOKEN", Read("verb=mirror peer import&token=hush").ToString());
