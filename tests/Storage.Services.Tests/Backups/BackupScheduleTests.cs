@@ -42,6 +42,29 @@ public sealed class BackupScheduleTests : IDisposable
         });
 
     [Fact]
+    public void APausedScheduleBacksUpOnlyWhenItIsAskedTo() =>
+        _backups.Run(async () =>
+        {
+            ScheduleService schedules = _world.Observer.Schedules;
+            await _backups.AddTargetAsync();
+            await _world.CreateAsync("disk", 1);
+            string due = (await CreateAsync("hourly", 3600)).NextRun;
+            await schedules.UpdateAsync(new() { Schedule = "pool/hourly", Paused = true }, Caller.Self, default);
+            await using var gateway = _world.Start();
+            await _world.UntilAsync(async () => (await GetAsync("hourly")).NextRun != due);
+            Assert.Empty(await ListAsync());
+
+            Schedule resting = await GetAsync("hourly");
+            await schedules.RunAsync(new() { Schedule = "pool/hourly" }, Caller.Self, default);
+            await _world.UntilAsync(async () => (await GetAsync("hourly")).LastRun != resting.LastRun);
+
+            Schedule after = await GetAsync("hourly");
+            Assert.Equal(("paused", resting.NextRun), (after.State, after.NextRun));
+            await _backups.RestoreAsync(Assert.Single(await ListAsync()), "pool/restored");
+            await _world.ExpectAsync("restored", 1);
+        });
+
+    [Fact]
     [Trait("Length", "long")]
     public void AJobThatHasWaitedDoesNotTakeABackupFromTheFutureForItsOwn() =>
         _backups.Run(async () =>
