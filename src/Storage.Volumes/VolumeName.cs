@@ -20,6 +20,11 @@ public sealed record VolumeName(string Pool, string Name, string? Snapshot = nul
     public static bool MayHoldVolumes(PoolInfo pool) =>
         pool.TierOf == 0 && (pool.Name == DefaultPool || pool.Application == "block");
 
+    /// <summary>Whether lists of volumes look into a pool: volumes belong there, or it has no application, so that
+    /// users may have put some there.</summary>
+    [Experimental(NoPromise.Id)]
+    public static bool IsListed(PoolInfo pool) => MayHoldVolumes(pool) || pool is { Application: "", TierOf: 0 };
+
     /// <summary>The longest name of a pool, volume or snapshot, in characters.</summary>
     public const int LongestPart = 128;
 

@@ -251,6 +251,19 @@ public sealed class DownPoolTests : IDisposable
         });
 
     [Fact]
+    public void TheSearchFindsTheVolumesOfAPoolWithoutAnApplication() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            _backups.Cluster.Cluster.EditPool(pool => pool with { Application = "" });
+            await _world.UntilAsync(() => Task.FromResult(Store.Client.Map!.FindPool("pool")!.Application == ""));
+
+            VolumeMatches found = await _services.VolumeSearch.FindAsync("", 0, 0, Caller.Self, default);
+
+            Assert.Equal("pool/disk", Assert.Single(found.Volumes).FullName);
+        });
+
+    [Fact]
     public void JobsThatWaitForTheirPoolLeaveTheirPlacesToOthers() =>
         _world.Run(async () =>
         {

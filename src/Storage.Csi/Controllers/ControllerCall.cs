@@ -61,7 +61,7 @@ internal sealed record ControllerCall(
         IEnumerable<string?> namespaces = rights?.Items.Select(item => item.Namespace).Distinct() ?? [];
         IEnumerable<Place> places =
             from pool in map.VisiblePools
-            where VolumeName.MayHoldVolumes(pool) || pool.Application.Length == 0
+            where VolumeName.IsListed(pool)
             from inside in rights?.OnVolumes(pool, null) == Access.All ? [null] : namespaces
             where rights?.OnVolumes(pool, inside) == Access.All
             select new Place(pool.Name, inside);

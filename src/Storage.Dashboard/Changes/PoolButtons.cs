@@ -88,7 +88,7 @@ internal static class PoolButtons
         };
         Task<Services.Outage> clients = run.Outages.OfRequestAsync("PoolRemove", removal, default);
         string contents = "";
-        if (run.View.Map.FindPool(run.Subject) is { } pool && Block.VolumeName.MayHoldVolumes(pool))
+        if (run.View.Map.FindPool(run.Subject) is { } pool && Block.VolumeName.IsListed(pool))
         {
             using var patience = new CancellationTokenSource(Services.Outage.Patience);
             try

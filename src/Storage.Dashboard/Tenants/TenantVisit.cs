@@ -83,7 +83,7 @@ internal sealed class TenantVisit(Visit visit, GatewayFinder gateways)
     private string[] FindPlaces()
     {
         IEnumerable<string> places =
-            from pool in visit.View.Map.VisiblePools.Where(VolumeName.MayHoldVolumes)
+            from pool in visit.View.Map.VisiblePools.Where(VolumeName.IsListed)
             from item in visit.User!.Rights.Items
             where item.Namespace is null || item.Pool is null || item.Pool == pool.Name
             select item.Namespace is null ? pool.Name : $"{pool.Name}/{item.Namespace}";

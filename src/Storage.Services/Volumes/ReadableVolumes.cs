@@ -88,7 +88,7 @@ internal sealed class ReadableVolumes(Capabilities rights, ClusterMap map)
     /// <summary>The pools that may have volumes for the caller, by name.</summary>
     public IEnumerable<string> Pools =>
         from pool in map.VisiblePools
-        where VolumeName.MayHoldVolumes(pool) || pool.Application.Length == 0
+        where VolumeName.IsListed(pool)
         where PrefixesIn(pool.Name).Count > 0
         select pool.Name;
 

@@ -41,7 +41,7 @@ public sealed class VolumeSearch(ServiceContext context)
         ClusterMap map = context.Client.Map!;
         using var round = new PoolRound(context.Store);
         List<IReadOnlyList<VolumeName>> listed = await round.EachAsync<IReadOnlyList<VolumeName>>(
-            map.Pools.Where(VolumeName.MayHoldVolumes),
+            map.Pools.Where(VolumeName.IsListed),
             async pool => await round.Store.ListAsync(pool.Name, cancellation)
         );
         List<VolumeName> names = [.. listed.SelectMany(some => some)];

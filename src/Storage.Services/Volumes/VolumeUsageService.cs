@@ -98,7 +98,7 @@ public sealed class VolumeUsageService(ServiceContext context)
         await context.Rights.RequireOperatorAsync(caller, cancellation);
         using var round = new PoolRound(context.Store);
         List<IEnumerable<VolumeTraffic>> pools = await round.EachAsync<IEnumerable<VolumeTraffic>>(
-            context.Client.Map!.Pools.Where(VolumeName.MayHoldVolumes),
+            context.Client.Map!.Pools.Where(VolumeName.IsListed),
             async pool => await VolumeTrafficReader.ReadAsync(round.Store, pool.Name, static _ => true, cancellation)
         );
         return [.. pools.SelectMany(pool => pool)];

@@ -169,11 +169,7 @@ public sealed class VolumeGroups(VolumeStore store)
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         using var round = new PoolRound(store);
         VolumeGroups groups = inAllPools ? this : round.Store.Groups;
-        foreach (
-            PoolInfo pool in map.Pools.Where(one =>
-                VolumeName.MayHoldVolumes(one) || one is { Application: "", TierOf: 0 }
-            )
-        )
+        foreach (PoolInfo pool in map.Pools.Where(VolumeName.IsListed))
         {
             await round.TryAsync(pool, () => ReplaceInAsync(pool));
         }
