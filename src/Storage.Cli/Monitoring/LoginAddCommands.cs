@@ -1,4 +1,3 @@
-using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.Monitor.Logins;
 using Storage.Rpc.Admin;
@@ -17,9 +16,11 @@ internal static class LoginAddCommands
             "Adds a provider of OpenID Connect.",
             "storage login add-oidc sso https://id.example.org/realms/main --client-id storage --secret-file secret"
         );
-        var client = verb.Takes(Text("--client-id", "ID", "What the provider calls the dashboard."));
-        var claim = verb.Takes(
-            Text("--groups-claim", "CLAIM", "The claim with the groups, or a path with dots. Default: groups.")
+        var client = verb.Option<string?>("--client-id", "What the provider calls the dashboard.", "ID");
+        var claim = verb.Option<string?>(
+            "--groups-claim",
+            "The claim with the groups, or a path with dots. Default: groups.",
+            "CLAIM"
         );
         var scopes = verb.Takes(Several("--scope", "SCOPE", "Replaces profile, email, groups and offline_access."));
         var consent = verb.Option<bool>(
@@ -45,20 +46,22 @@ internal static class LoginAddCommands
             "Adds an LDAP directory, such as Active Directory.",
             "storage login add-ldap corp ldaps://dc.example.org --user-base dc=example,dc=org --ca-file ca.pem"
         );
-        var bind = verb.Takes(Text("--bind-dn", "DN", "Who searches the directory. Default: an anonymous client."));
-        var users = verb.Takes(Text("--user-base", "DN", "Where people are searched."));
-        var userFilter = verb.Takes(
-            Text("--user-filter", "FILTER", "Finds {user}. Default: by uid, sAMAccountName or userPrincipalName.")
+        var bind = verb.Option<string?>("--bind-dn", "Who searches the directory. Default: an anonymous client.", "DN");
+        var users = verb.Option<string?>("--user-base", "Where people are searched.", "DN");
+        var userFilter = verb.Option<string?>(
+            "--user-filter",
+            "Finds {user}. Default: by uid, sAMAccountName or userPrincipalName.",
+            "FILTER"
         );
-        var groups = verb.Takes(
-            Text("--group-base", "DN", "Where groups are searched. Default: read the person's memberOf.")
+        var groups = verb.Option<string?>(
+            "--group-base",
+            "Where groups are searched. Default: read the person's memberOf.",
+            "DN"
         );
-        var groupFilter = verb.Takes(
-            Text(
-                "--group-filter",
-                "FILTER",
-                "Finds the groups of {dn} or {user}. Default: by member, uniqueMember or memberUid."
-            )
+        var groupFilter = verb.Option<string?>(
+            "--group-filter",
+            "Finds the groups of {dn} or {user}. Default: by member, uniqueMember or memberUid.",
+            "FILTER"
         );
         var plain = verb.Option<bool>("--plain-text", "Send passwords to ldap:// without StartTLS.");
         return Complete(

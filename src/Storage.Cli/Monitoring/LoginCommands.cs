@@ -24,9 +24,6 @@ internal static class LoginCommands
 
     public static Argument<string> Provider() => new("PROVIDER") { Description = "The provider's name." };
 
-    public static Option<string?> Text(string option, string value, string description) =>
-        new(option) { Description = description, HelpName = value };
-
     public static Option<string[]> Several(string option, string value, string description) =>
         new(option) { Description = description + " May be repeated.", HelpName = value };
 
@@ -67,7 +64,7 @@ internal static class LoginCommands
     {
         var verb = new Verb("test", "Has a monitor try a provider.", "storage login test corp --user anna");
         var provider = verb.Takes(Provider());
-        var user = verb.Takes(Text("--user", "NAME", "For LDAP: also look this user up, and list the groups."));
+        var user = verb.Option<string?>("--user", "For LDAP: also look this user up, and list the groups.", "NAME");
         return verb.Does(
             async (run, cancellation) =>
             {
@@ -88,7 +85,7 @@ internal static class LoginCommands
         );
         var provider = verb.Takes(Provider());
         var group = verb.Takes(Group());
-        var role = verb.Takes(Text("--role", "ROLE", "viewer, operator or admin."));
+        var role = verb.Option<string?>("--role", "viewer, operator or admin.", "ROLE");
         var namespaces = verb.Takes(Several("--namespace", "POOL/NAME", "Members manage the volumes in it."));
         var accounts = verb.Takes(Several("--s3-account", "USER", "Members get temporary keys of this S3 user."));
         var allow = verb.Takes(Several("--allow", "CAPABILITY", "Any other capability, as for 'auth create'."));

@@ -1,4 +1,3 @@
-using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.Contracts;
 
