@@ -80,6 +80,19 @@ public sealed class CrashTests
     }
 
     [Fact]
+    public void CrashesOfATimeWhenTheClocksWereAheadDoNotKeepOutThoseOfToday()
+    {
+        _core.WallClockError = TimeSpan.FromDays(10);
+        Report("osd.1", 20);
+        _core.WallClockError = TimeSpan.Zero;
+        Assert.Empty(Causes());
+
+        Report("osd.1", 3);
+
+        Assert.Equal(["osd.1"], Assert.Single(Causes()).Daemons);
+    }
+
+    [Fact]
     public void OnlyTheAgeOfACrashIsTakenFromItsDaemonsClock()
     {
         Report("osd.1", 3, age: TimeSpan.FromDays(2));

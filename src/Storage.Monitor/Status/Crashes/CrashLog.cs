@@ -35,27 +35,34 @@ internal sealed class CrashLog(MonitorRecords records, long now)
             ? [.. CrashListReply.Parser.ParseFrom(value).Crashes.Where(IsKept)]
             : [];
 
-    /// <summary>Replaces a daemon's crashes, of which the newest are kept.</summary>
+    /// <summary>Replaces a daemon's crashes, of which those nearest to the present are kept: what was recorded while
+    /// the clocks were ahead must not keep out the crashes of today.</summary>
     public static void Store(MapDraft draft, string daemon, IEnumerable<Crash> crashes) =>
         draft.Private.Set(
             Section + daemon,
             new CrashListReply
             {
-                Crashes = { crashes.OrderBy(crash => crash.RestartedUnixMs).TakeLast(MostPerDaemon) },
+                Crashes =
+                {
+                    crashes
+                        .OrderByDescending(crash => Math.Abs(draft.UnixMilliseconds - crash.RestartedUnixMs))
+                        .TakeLast(MostPerDaemon)
+                        .OrderBy(crash => crash.RestartedUnixMs),
+                },
             }.ToByteArray()
         );
 
-    /// <summary>Forgets the daemons whose last crash is too old, and the quietest ones if there are too many.</summary>
+    /// <summary>Forgets the daemons with only old crashes, and the quietest ones if there are too many.</summary>
     public void Trim(MapDraft draft)
     {
         foreach (
-            Crash last in Stored()
-                .Select(crashes => crashes[^1])
-                .OrderByDescending(crash => crash.RestartedUnixMs)
+            Crash nearest in Stored()
+                .Select(crashes => crashes.MinBy(Distance)!)
+                .OrderBy(Distance)
                 .Where((crash, at) => at >= MostDaemons || !IsKept(crash))
         )
         {
-            draft.Private.Set(Section + last.Daemon, null);
+            draft.Private.Set(Section + nearest.Daemon, null);
         }
     }
 
@@ -93,10 +100,11 @@ internal sealed class CrashLog(MonitorRecords records, long now)
         + (crashes[^1].Reason.Length > 0 ? $": {crashes[^1].Reason}" : "");
 
     // By the distance, so that what was recorded while the clocks were far ahead does not stay until that time comes.
-    private bool IsKept(Crash crash) => Math.Abs(now - crash.RestartedUnixMs) < KeptMilliseconds;
+    private long Distance(Crash crash) => Math.Abs(now - crash.RestartedUnixMs);
 
-    private bool Counts(Crash crash) =>
-        !crash.Acknowledged && Math.Abs(now - crash.RestartedUnixMs) < TimeSpan.MillisecondsPerDay;
+    private bool IsKept(Crash crash) => Distance(crash) < KeptMilliseconds;
+
+    private bool Counts(Crash crash) => !crash.Acknowledged && Distance(crash) < TimeSpan.MillisecondsPerDay;
 
     private IEnumerable<IReadOnlyList<Crash>> Stored() =>
         records.Under(Section).Select(value => CrashListReply.Parser.ParseFrom(value).Crashes);
