@@ -111,6 +111,24 @@ public sealed partial class DiagnosisTests
     }
 
     [Fact]
+    public void TheRecordOfDamageGoesWithItsOsd()
+    {
+        _core.Leader.HandleStatistics(
+            new OsdStatistics(new OsdId(1), _core.Map.Epoch, 100, 10, 0, 0, 0, 0, 0, 0, 0, [])
+            {
+                Faults = new StoreFaults { Damage = "the superblock: wrong content" },
+            },
+            _core.Now
+        );
+        Kill(1);
+        Assert.Single(_core.State.Records.Under("damage/"));
+
+        _core.Admin("OsdPurge", new Rpc.Admin.OsdPurgeRequest { Osd = 1, Confirmed = true });
+
+        Assert.Empty(_core.State.Records.Under("damage/"));
+    }
+
+    [Fact]
     public void TheAdviceToLowerMinSizeIsTakenAsPrinted()
     {
         _core.Change(draft => draft.Set(draft.FindPool("cold")! with { Layout = StripeLayout.Parse("3+1") }));

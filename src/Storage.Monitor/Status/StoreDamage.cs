@@ -7,7 +7,7 @@ namespace Storage.Monitor.Status;
 
 /// <summary>What OSDs have last said of damage in their own files. Such an OSD may never start again, and then cannot
 /// tell the next leader. So the monitors keep it as the record <c>damage/osd.N</c>: the OSD's UUID, a blank and the
-/// text, in UTF-8. A later OSD of that number removes the record with its first report.</summary>
+/// text, in UTF-8. It goes when the OSD is purged, or reports no damage.</summary>
 internal static class StoreDamage
 {
     /// <summary>An OSD's damage; empty if it has told of none.</summary>
@@ -28,6 +28,15 @@ internal static class StoreDamage
         {
             draft.Private.Set(KeyOf(osd.Id), wanted is null ? null : Encoding.UTF8.GetBytes(wanted));
             return Verdict.Drafted;
+        }
+    }
+
+    /// <summary>The OSD leaves the map.</summary>
+    public static void Forget(MapDraft draft, OsdId osd)
+    {
+        if (Stored(osd, draft.Private.Records) is not null)
+        {
+            draft.Private.Set(KeyOf(osd), null);
         }
     }
 

@@ -304,6 +304,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
                 }
 
                 draft.Remove(id);
+                Status.StoreDamage.Forget(draft, id);
                 draft.Log(
                     EventLevel.Warn,
                     draft.Author,
