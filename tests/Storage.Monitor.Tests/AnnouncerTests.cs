@@ -203,6 +203,25 @@ public sealed class AnnouncerTests
     }
 
     [Fact]
+    public void AnAlertmanagerThatWantsOnlyWhatIsCriticalHearsTheEndOfACauseThatHadEased()
+    {
+        Pass(60, Down("osd.3", DataState.ReadOnly, "osd.3"));
+        Pass(60, s_osd);
+        Pass(60);
+
+        var receiver = new Receiver
+        {
+            Name = "ops",
+            Kind = ReceiverRules.Alertmanager,
+            OnlyCritical = true,
+        };
+        Assert.Equal(
+            [NoticeKind.Began, NoticeKind.Better, NoticeKind.Ended],
+            new Outbox(_core.State.Records).DueFor(receiver, 0).Select(notice => notice.Kind)
+        );
+    }
+
+    [Fact]
     public void ManyMessagesDoNotPushOutTheOneOfACauseThatLasts()
     {
         for (int i = 0; i < 105; i++)

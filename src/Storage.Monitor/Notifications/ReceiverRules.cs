@@ -54,10 +54,13 @@ public static class ReceiverRules
         cause.Severity == HealthStatus.Err || DataStates.Parse(cause.Harm) >= DataState.Damaged;
 
     /// <summary>Whether a notice is for a receiver. Who wants only what is critical also hears when that is over.
-    /// </summary>
+    /// Alertmanager hears of every end, since it keeps the alert of a cause that has eased to a warning.</summary>
     public static bool Wants(Receiver receiver, Notice notice) =>
-        (notice.Kind != NoticeKind.Replaced || receiver.Kind == Alertmanager)
-        && (!receiver.OnlyCritical || IsCritical(notice.Cause) || (notice.Earlier is { } was && IsCritical(was)));
+        (receiver.Kind == Alertmanager && notice.Kind is NoticeKind.Ended or NoticeKind.Replaced)
+        || (
+            notice.Kind != NoticeKind.Replaced
+            && (!receiver.OnlyCritical || IsCritical(notice.Cause) || (notice.Earlier is { } was && IsCritical(was)))
+        );
 
     /// <summary>Reads HOST:PORT; null if it is none.</summary>
     public static Uri? ParseServer(string address) =>
