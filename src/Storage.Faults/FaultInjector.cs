@@ -113,7 +113,7 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
             switch (request.Kind)
             {
                 case FaultKind.Kill:
-                    await Task.WhenAll(targets.Select(target => target.KillAsync(cancellation))).ConfigureAwait(false);
+                    await Task.WhenAll(targets.Select(target => KillAsync(target, cancellation))).ConfigureAwait(false);
                     break;
                 case FaultKind.Pause:
                     Array.ForEach(targets, target => target.Pause());
@@ -180,7 +180,7 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
         {
             foreach (DaemonProcess osd in fault.Targets.Select(Process))
             {
-                await osd.KillAsync(cancellation).ConfigureAwait(false);
+                await KillAsync(osd, cancellation).ConfigureAwait(false);
                 if (fault.Kind == FaultKind.OldState)
                 {
                     new StoreCopy(osd).Restore();
@@ -205,9 +205,14 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
 
         if (fault.Kind is FaultKind.Kill or FaultKind.DiskError)
         {
-            foreach (string name in fault.Targets)
+            foreach (DaemonProcess target in fault.Targets.Select(Process))
             {
-                Process(name).Start();
+                if (fault.Kind == FaultKind.DiskError)
+                {
+                    Excuse(target); // it has ended by itself
+                }
+
+                target.Start();
             }
         }
 
@@ -273,6 +278,21 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
         }
 
         return all;
+    }
+
+    private async Task KillAsync(DaemonProcess target, CancellationToken cancellation)
+    {
+        await target.KillAsync(cancellation).ConfigureAwait(false);
+        Excuse(target);
+    }
+
+    // An injected death is no crash of the daemon, and must leave no warning in health.
+    private void Excuse(DaemonProcess target)
+    {
+        if (target.Pid is null)
+        {
+            Hosting.CrashNotes.Excuse(cluster.SingleProcess ? cluster.Folder : target.Folder);
+        }
     }
 
     private bool CutsHosts(FaultKind kind, IReadOnlyList<string> targets) =>

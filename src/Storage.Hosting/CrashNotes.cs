@@ -30,8 +30,7 @@ public sealed class CrashNotes
         (_path, _time, _warn) = (Path.Combine(folder, FileName), time, warn);
         try
         {
-            byte[] left = File.Exists(_path) ? File.ReadAllBytes(_path) : [];
-            _earlier.AddRange(CrashListReply.Parser.ParseFrom(left).Crashes.TakeLast(Crash.MostReported));
+            _earlier.AddRange(Read(_path).TakeLast(Crash.MostReported));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -49,6 +48,18 @@ public sealed class CrashNotes
     }
 
     private long Now => _time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>Takes back the note of a process that was ended on purpose. Earlier crashes stay.</summary>
+    /// <param name="folder">The folder of a daemon that does not run.</param>
+    /// <exception cref="IOException">The file is damaged, or cannot be read or written.</exception>
+    public static void Excuse(string folder)
+    {
+        string path = Path.Combine(folder, FileName);
+        if (File.Exists(path))
+        {
+            Write(path, [.. Read(path).Where(crash => crash.RestartedUnixMs != 0)]);
+        }
+    }
 
     /// <summary>What the monitors do not have yet; null if there is nothing.</summary>
     /// <param name="daemon">The daemon's name in the cluster.</param>
@@ -83,6 +94,21 @@ public sealed class CrashNotes
         writer.Join(TimeSpan.FromSeconds(1));
     }
 
+    private static Crash[] Read(string path) =>
+        File.Exists(path) ? [.. CrashListReply.Parser.ParseFrom(File.ReadAllBytes(path)).Crashes] : [];
+
+    private static void Write(string path, Crash[] notes)
+    {
+        if (notes.Length == 0)
+        {
+            File.Delete(path); // takes no room on a full disk
+        }
+        else
+        {
+            WholeFile.Replace(path, new CrashListReply { Crashes = { notes } }.ToByteArray());
+        }
+    }
+
     private void Change(Action change)
     {
         lock (_gate)
@@ -90,15 +116,7 @@ public sealed class CrashNotes
             change();
             try
             {
-                Crash[] notes = _own is null ? [.. _earlier] : [.. _earlier, _own];
-                if (notes.Length == 0)
-                {
-                    File.Delete(_path); // takes no room on a full disk
-                }
-                else
-                {
-                    WholeFile.Replace(_path, new CrashListReply { Crashes = { notes } }.ToByteArray());
-                }
+                Write(_path, _own is null ? [.. _earlier] : [.. _earlier, _own]);
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {

@@ -6,6 +6,30 @@ namespace Storage.EndToEnd.Tests;
 [Collection(ClusterCollection.Name)]
 public sealed class CrashReportTests(ClusterFixture cluster)
 {
+    [Fact]
+    [Trait("Length", "long")]
+    public async Task AnInjectedKillIsNoCrash()
+    {
+        await cluster.WholeAsync();
+        long began = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        (await cluster.StorageAsync("fault", "kill", "osd.2", "--for", "1m")).Expect();
+        (await cluster.StorageAsync("fault", "heal")).Expect();
+        await cluster.WholeAsync();
+
+        // Crashes are reported in their order, so the first one would be there once the second is.
+        await cluster.KillAsync("osd.2");
+        long killed = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        await cluster.StartAsync("osd.2");
+        await cluster.WaitAsync("the report of the real kill", async () => await CountAsync(killed) > 0);
+
+        Assert.Equal(1, await CountAsync(began));
+
+        async Task<int> CountAsync(long since) =>
+            (await cluster.Admin.CrashListAsync(new() { Name = "osd.2" })).Crashes.Count(crash =>
+                crash.RestartedUnixMs >= since
+            );
+    }
+
     [Theory]
     [InlineData("osd.1", "osd.1")]
     [InlineData("mon.b", "mon.b")]

@@ -35,6 +35,17 @@ public sealed class CrashNoteTests : IDisposable
     }
 
     [Fact]
+    public void AKillOnPurposeIsNoCrashAndHidesNoEarlierOne()
+    {
+        Start().NoteFailure("the disk has failed");
+        Start();
+
+        CrashNotes.Excuse(_folder);
+
+        Assert.Equal("the disk has failed", Assert.Single(Start().MakeReport("osd.1")!.Crashes).Reason);
+    }
+
+    [Fact]
     public void OnlyAsManyWaitAsOneReportMayHave()
     {
         for (int i = 0; i < 25; i++)

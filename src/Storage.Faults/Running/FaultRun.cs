@@ -55,7 +55,7 @@ public sealed class FaultRun(
             );
         }
 
-        // An earlier run that flipped bits or kills daemons leaves these warnings behind.
+        // An earlier run that flipped bits, or kills by hand, leave these warnings behind.
         var watch = new ClusterWatch(
             admin,
             [
