@@ -131,6 +131,16 @@ class Cluster:
     def is_clean(self) -> bool:
         return all("clean" in pg["state"].split("+") for pg in self.ask("pg ls")["pgs"])
 
+    def health_codes(self) -> set[str]:
+        """The raised checks. The script's own kills are acknowledged, but no crash that has a reason."""
+        codes = {check["code"] for check in self.ask("status")["checks"]}
+        if "DAEMON_CRASHING" in codes:
+            crashes = self.ask("health crashes")["crashes"]
+            if not any(crash.get("reason") and not crash.get("acknowledged") for crash in crashes):
+                self.storage("health crashes --acknowledge")
+                codes.remove("DAEMON_CRASHING")
+        return codes
+
     def wait(
         self, what: str, condition: Callable[[], object], pause: float = 2, explain: Callable[[], str] = lambda: ""
     ) -> None:

@@ -31,9 +31,6 @@ class Cluster(kit.Cluster):
         if (job := self.call(poll))["state"] != "succeeded":
             raise SystemExit(f"{route} {fields}: {job}")
 
-    def health_codes(self) -> set[str]:
-        return {check["code"] for check in self.ask("status")["checks"]}
-
     def wait_until_healthy(self) -> None:
         self.wait_until_clean()
         self.wait("a healthy cluster", lambda: not self.health_codes())
