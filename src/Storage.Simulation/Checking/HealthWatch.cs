@@ -50,9 +50,13 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
                 Diagnosis health = _leader.Health();
                 CheckCauses(health, map);
 
-                // The simulated wall clocks always differ, and that warning must not stand in for others.
+                // The simulated wall clocks always differ. That warning must not stand in for others, nor must those
+                // of reported crashes and of drains.
                 Require(
-                    health.Checks.Any(finding => !finding.Code.Contains("CLOCK", StringComparison.Ordinal)),
+                    health.Checks.Any(finding =>
+                        !finding.Code.Contains("CLOCK", StringComparison.Ordinal)
+                        && !finding.Is(HealthCodes.DaemonCrashing, HealthCodes.HostDraining)
+                    ),
                     $"health is OK, although for {verdict.TotalSeconds} s {wrong}"
                 );
             }

@@ -338,6 +338,7 @@ internal sealed class MonitorWatch(SimulatedCluster cluster)
                 cluster.Downs.Check(_newest, map);
                 FlagWatch.Check(_newest, map);
                 Faults.MaintenanceFaults.Check(_newest, map);
+                Faults.DrainFaults.Check(_newest, map);
             }
 
             cluster.Downs.CountStepsAside(_newest ?? map, map);

@@ -26,6 +26,9 @@ internal sealed partial class FaultDriver
     private readonly LinkAndMonitorFaults _links;
     private readonly ClusterNetworkFaults _clusterNetwork;
     private readonly MaintenanceFaults _maintenance;
+    private readonly DrainFaults _drains;
+    private readonly CrashReports _crashes;
+    private readonly CauseMutes _mutes;
     private readonly ForgetfulDisks _forgetful;
     private readonly HashSet<OsdNode> _out = [];
     private readonly HashSet<OsdNode> _light = [];
@@ -46,12 +49,18 @@ internal sealed partial class FaultDriver
         _links = new LinkAndMonitorFaults(cluster, clients, failed);
         _clusterNetwork = new ClusterNetworkFaults(cluster);
         _maintenance = new MaintenanceFaults(cluster);
+        _drains = new DrainFaults(cluster);
+        _crashes = new CrashReports(cluster);
+        _mutes = new CauseMutes(cluster);
         _budget = new LossBudget(cluster);
         _forgetful = new ForgetfulDisks(cluster, _budget, After, CountAsDestroyed);
     }
 
     /// <summary>The faults of wall clocks, which <see cref="HealAll"/> does not end.</summary>
     public ClockFaults Clocks => field ??= new(_cluster, _clients);
+
+    /// <summary>Whether all mutes that were given have ended.</summary>
+    public bool HaveMutesEnded => _mutes.HaveEnded;
 
     /// <summary>Schedules a plan, from now on.</summary>
     public void Start(FaultPlan plan)
@@ -73,6 +82,7 @@ internal sealed partial class FaultDriver
         _links.HealAll();
         _clusterNetwork.HealAll();
         _maintenance.HealAll();
+        _drains.HealAll();
         _cluster.Network.Options.BreakProbability = 0;
         _cluster.Network.Options.DelayProbability = 0;
         foreach (SimulatedNode node in _cluster.Daemons.Concat(_clients))
@@ -136,6 +146,7 @@ internal sealed partial class FaultDriver
 
         RemoveUnknownMembers(map);
         UnsetFlags();
+        _drains.Settle(map, _failed);
         foreach (OsdNode osd in _cluster.Osds)
         {
             if (map.FindOsd(osd.Id) is { IsIn: false })
@@ -189,6 +200,8 @@ internal sealed partial class FaultDriver
                     or FaultKind.RestartOsd
                     or FaultKind.ClusterNetwork
                     or FaultKind.Maintenance
+                    or FaultKind.Drain
+                    or FaultKind.ReportCrashes
         )
         {
             return;
@@ -202,6 +215,9 @@ internal sealed partial class FaultDriver
             is not (
                 FaultKind.Ambush
                 or FaultKind.OsdOut
+                or FaultKind.Drain
+                or FaultKind.ReportCrashes
+                or FaultKind.MuteCause
                 or FaultKind.Reweight
                 or FaultKind.PoolSplit
                 or FaultKind.PoolSize
@@ -220,7 +236,7 @@ internal sealed partial class FaultDriver
                 FaultTolerance.IsOfOneOsd(fault.Kind) || LinkAndMonitorFaults.IsTolerable(fault) ? osd : null
             );
         }
-        else if (fault.Kind != FaultKind.Ambush)
+        else if (fault.Kind is not (FaultKind.Ambush or FaultKind.ReportCrashes or FaultKind.MuteCause))
         {
             _cluster.Tolerance.OnFault(fault.Duration, only: null); // a PG whose data moves may have no member to spare
         }
@@ -315,6 +331,15 @@ internal sealed partial class FaultDriver
                 break;
             case FaultKind.Maintenance:
                 _cluster.Operator.Run(_ => Workload.Watch(_maintenance.RunAsync(fault), _failed), null);
+                break;
+            case FaultKind.Drain:
+                _cluster.Operator.Run(_ => Workload.Watch(_drains.RunAsync(fault), _failed), null);
+                break;
+            case FaultKind.ReportCrashes:
+                _cluster.Operator.Run(_ => Workload.Watch(_crashes.RunAsync(fault), _failed), null);
+                break;
+            case FaultKind.MuteCause:
+                _cluster.Operator.Run(_ => Workload.Watch(_mutes.RunAsync(fault), _failed), null);
                 break;
             case FaultKind.BreakConnections:
                 Note("connections break");

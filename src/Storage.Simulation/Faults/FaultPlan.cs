@@ -187,6 +187,15 @@ public enum FaultKind
     /// <summary>An operator puts a host in maintenance if the monitors allow that, for longer than its OSD may else be
     /// down.</summary>
     Maintenance,
+
+    /// <summary>An operator begins to remove a host if the monitors allow that, and cancels it.</summary>
+    Drain,
+
+    /// <summary>An OSD reports crashes, which an operator may acknowledge.</summary>
+    ReportCrashes,
+
+    /// <summary>An operator mutes one of health's causes for a while.</summary>
+    MuteCause,
 }
 
 /// <summary>One fault of a plan. All that it leaves open is in its numbers, so that a plan with another fault taken out
@@ -263,7 +272,7 @@ public sealed record FaultPlan(IReadOnlyList<Fault> Faults)
                 FaultKind.HungDisk or FaultKind.FailingReads => 5 + Exponential.Draw(random, 40),
                 FaultKind.CrawlingDisk or FaultKind.OverloadedDisks => 30 + Exponential.Draw(random, 40),
                 FaultKind.LoseSite => 3 + Exponential.Draw(random, 10),
-                FaultKind.OsdOut => 1 + Exponential.Draw(random, 8),
+                FaultKind.OsdOut or FaultKind.Drain => 1 + Exponential.Draw(random, 8),
                 FaultKind.Partition or FaultKind.OneWayPartition or FaultKind.SlowLink => Exponential.Draw(random, 4),
                 FaultKind.Pause => Exponential.Draw(random, 1.5),
                 FaultKind.Silence => 1 + Exponential.Draw(random, 3),

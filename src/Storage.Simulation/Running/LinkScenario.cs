@@ -3,8 +3,8 @@ using Storage.Simulation.Faults;
 namespace Storage.Simulation.Running;
 
 /// <summary>The mix <c>links</c>. Most seeds have one long fault of a link or of monitors, and the others have many
-/// short ones between crashes. The mix <c>upkeep</c> is alike, for the cluster network and for maintenance. Their times
-/// cannot be shortened, so other mixes do not draw them.</summary>
+/// short ones between crashes. The mix <c>upkeep</c> is alike, for the cluster network and for what operators do to
+/// hosts and health. Their times cannot be shortened, so other mixes do not draw them.</summary>
 internal static class LinkScenario
 {
     public static Scenario Mix { get; } =
@@ -40,11 +40,14 @@ internal static class LinkScenario
             Name = "upkeep",
             MinOsds = 4,
             ThinkTime = TimeSpan.FromSeconds(0.3),
-            FaultInterval = TimeSpan.FromSeconds(4),
+            FaultInterval = TimeSpan.FromSeconds(2.5),
             FaultLength = 1,
             Faults = NamedScenarios.Mix(
                 (FaultKind.ClusterNetwork, 4),
                 (FaultKind.Maintenance, 3),
+                (FaultKind.Drain, 2),
+                (FaultKind.ReportCrashes, 2),
+                (FaultKind.MuteCause, 2),
                 (FaultKind.Partition, 1),
                 (FaultKind.CrashLeader, 1),
                 (FaultKind.CrashOsd, 1),

@@ -207,6 +207,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             "calls without an answer"
         );
 
+        clock.Await(() => driver.HaveMutesEnded, deadline, "a mute outlasts its time");
         served?.Finish(deadline);
         new GatewayCheck(cluster, clock).Run(beacons);
 
