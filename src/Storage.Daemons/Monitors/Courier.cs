@@ -149,7 +149,7 @@ internal sealed class Courier(ClusterObserver view, MonitorDaemon daemon, Dismis
         }
 
         string? ofAlarm = await _quorumCalls.ServeAsync(receiver.Name, Alarm, AllClear, Now, async notice =>
-            (await SendAsync(receiver, notice, ending))?.Reason
+            ReceiverRules.Wants(receiver, notice) ? (await SendAsync(receiver, notice, ending))?.Reason : null
         );
         if (!daemon.IsLeader)
         {

@@ -52,7 +52,7 @@ internal sealed class QuorumCalls(string folder)
             return null;
         }
 
-        bool isOver = next.Kind == NoticeKind.Ended;
+        bool isOver = next.Kind is NoticeKind.Ended or NoticeKind.Replaced;
         if (await send(next) is { } problem)
         {
             if (isOver)
@@ -79,6 +79,12 @@ internal sealed class QuorumCalls(string folder)
 
     private static Notice? Follow(Notice told, Notice alarm, long now)
     {
+        // Monitors that come back from old copies have a quorum again, and that is no change for the better.
+        if (alarm.Cause.Id != told.Cause.Id)
+        {
+            return new Notice(told) { Kind = NoticeKind.Replaced, TimeUnixMs = now };
+        }
+
         DataState was = DataStates.Parse(told.Cause.Harm),
             present = DataStates.Parse(alarm.Cause.Harm);
         NoticeKind? kind =

@@ -104,6 +104,26 @@ public sealed class MonitorAlarmTests : IDisposable
         Assert.Equal(["began", "began"], _sent.Select(text => text.Event));
     }
 
+    [Theory]
+    [InlineData("unknown")]
+    [InlineData("unavailable")]
+    public async Task AnAlarmOfAnotherCauseIsNewsAndNoImprovement(string harm)
+    {
+        var calls = new QuorumCalls(_folder);
+        Notice other = Alarm("unknown", 2);
+        other.Cause.Id = "MON_STATE_OLD";
+
+        foreach (Notice alarm in (Notice[])[Alarm(harm, 1), other, other, other])
+        {
+            await calls.ServeAsync("ops", alarm, null, 3, TakeAsync);
+        }
+
+        Assert.Equal(
+            ["began quorum", "replaced quorum", "began MON_STATE_OLD"],
+            _sent.Select(text => $"{text.Event} {text.Notice.Cause.Id}")
+        );
+    }
+
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
     private static Notice Alarm(string harm, long began) =>
