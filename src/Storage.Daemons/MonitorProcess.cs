@@ -103,7 +103,7 @@ public sealed class MonitorProcess(
                     Mirrors = Monitor.Status.MirrorHealth.Unchecked,
                 };
                 transport.Map = () => daemon.Map;
-                transport.Refused += _dismissal.OnRefused;
+                transport.Disowned += (_, why) => _dismissal.OnRefused(why);
                 Start(daemon);
                 new MonitorSampler(context.Recorder, _thread.Loop, daemon).Start();
                 return Task.FromResult(daemon);

@@ -1,6 +1,9 @@
 using Grpc.Core;
+using Storage.Coding;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
+using Storage.Messaging;
+using Storage.Reactor.Files;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
@@ -13,7 +16,45 @@ public static class NodeRefresh
     /// <summary>Renews the certificate if that is due, follows a replacement of the authority, and writes down who the
     /// monitors are. It changes the cluster map only in the first two cases. It also delivers the entries that wait
     /// here for the audit log.</summary>
+    /// <exception cref="OperatorException">The node was removed. No later boot starts its daemons.</exception>
     public static async Task RunAsync(ClusterFile cluster, CancellationToken cancellation)
+    {
+        try
+        {
+            await RefreshAsync(cluster, cancellation);
+        }
+        catch (RpcException e)
+        {
+            LeaveIfRemoved(cluster.Folder, e);
+            throw;
+        }
+    }
+
+    /// <summary>A node that was removed while it was off got no <see cref="StopOrder"/>, and learns of it here.
+    /// </summary>
+    internal static void LeaveIfRemoved(string folder, RpcException refusal)
+    {
+        if (
+            refusal.StatusCode == StatusCode.PermissionDenied
+            && IdentityRefusal.Decode(refusal.Status.Detail) == IdentityFault.Withdrawn
+            && NodeFile.TryRead(folder) is not null
+        )
+        {
+            // The folders of the daemons belong to other users.
+            string own = Directory.CreateDirectory(Path.Combine(folder, "refresh")).FullName;
+            WholeFile.Replace(
+                Path.Combine(own, StopOrder.LeftFile),
+                "This node's identity was withdrawn.\n"u8.ToArray()
+            );
+            throw new OperatorException(
+                $"{refusal.Status.Detail}, so no later boot starts this node's daemons. To use the machine again, "
+                    + $"run 'storage node stop', empty {folder}, and join with a new token.",
+                refusal
+            );
+        }
+    }
+
+    private static async Task RefreshAsync(ClusterFile cluster, CancellationToken cancellation)
     {
         using AdminClient admin = cluster.ConnectAdmin(); // renews at half life
         await cluster.FollowMonitorsAsync(admin, cancellation);

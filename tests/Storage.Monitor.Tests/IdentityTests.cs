@@ -81,6 +81,21 @@ public sealed class IdentityTests
     }
 
     [Fact]
+    public void OnlyAMapThatHasKnownAnIdentitySaysThatItIsGone()
+    {
+        Principal who = Create("volumes rw");
+        Assert.Equal(Messaging.IdentityFault.NotHeld, FaultOf(who with { Key = "another" }));
+
+        Do("AuthRemove", new AuthNameRequest { Name = who.Name });
+
+        Assert.Equal(Messaging.IdentityFault.Withdrawn, FaultOf(who));
+        Assert.Equal(Messaging.IdentityFault.NotHeld, FaultOf(who with { Since = _core.Map.Epoch.Next }));
+
+        Messaging.IdentityFault FaultOf(Principal caller) =>
+            Messaging.IdentityRefusal.Decode(AdminRights.Judge(caller, _core.Map, "MonStatus", default, [])!);
+    }
+
+    [Fact]
     public void RightsFollowARenamedPoolAndSurviveASnapshot()
     {
         Do("PoolCreate", new PoolCreateRequest { Name = "vms" });

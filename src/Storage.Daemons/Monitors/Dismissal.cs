@@ -6,7 +6,7 @@ namespace Storage.Daemons.Monitors;
 
 /// <summary>Knows whether the cluster has sent this monitor away. Such a monitor finds no quorum, and must not tell
 /// the receivers that the cluster has none. Files in its folder keep that for a start at which nobody answers: one for
-/// a removal, which is final, and one for a refused identity, which a new join may repair. Safe for concurrent use.
+/// a removal, which is final, and one for a refused identity, which may be taken again. Safe for concurrent use.
 /// </summary>
 /// <param name="folder">The monitor's folder.</param>
 /// <param name="time">Measures how long refusals have lasted.</param>
@@ -55,24 +55,14 @@ internal sealed class Dismissal(string folder, TimeProvider time, Action<string>
         }
     }
 
-    /// <summary>Takes a <see cref="Messaging.Tcp.TcpTransport.Refused"/>.</summary>
+    /// <summary>Takes a <see cref="Messaging.Tcp.TcpTransport.Disowned"/>, and no other refusal: a certificate that has
+    /// ended, or a failure of TLS, may hit all monitors at once, and then the alarm is true.</summary>
     public void OnRefused(string why)
     {
-        // The wire has only these words. A certificate that has ended, or a failure of TLS, may hit all monitors at
-        // once, and then the alarm is true.
-        bool isByMap =
-            why.Split(" refuses: ", 2) is [_, var reason]
-            && (
-                reason.Contains(" was withdrawn", StringComparison.Ordinal)
-                || reason.EndsWith(" may not run a monitor", StringComparison.Ordinal)
-            );
-        if (isByMap)
+        lock (_lock)
         {
-            lock (_lock)
-            {
-                long now = time.GetTimestamp();
-                _refusals = (why, IsBeingRefused ? _refusals!.Value.First : now, now);
-            }
+            long now = time.GetTimestamp();
+            _refusals = (why, IsBeingRefused ? _refusals!.Value.First : now, now);
         }
     }
 
@@ -112,7 +102,8 @@ internal sealed class Dismissal(string folder, TimeProvider time, Action<string>
             }
 
             return time.GetElapsedTime(first) >= s_patience
-                ? $"{why}. This node is no part of the cluster any more; 'storage join' with a new token makes it one"
+                ? $"{why}. This node is no part of the cluster any more. To use it again, run 'storage node stop', "
+                    + "empty its folder, and join with a new token"
                 : null;
         }
     }

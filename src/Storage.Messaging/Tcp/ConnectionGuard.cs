@@ -80,8 +80,11 @@ internal sealed class ConnectionGuard(TcpTransport transport, IdentityFolder? id
         {
             // OSDs refuse each operation, which ends it; a client that is cut off would try for ever.
             EntityKind.Client when transport.Self.Kind == EntityKind.Osd => null,
-            _ when role is null => $"the identity {principal.Name} was withdrawn, or has another key now",
-            EntityKind.Monitor when role < EntityRole.Monitor => $"{principal.Name} may not run a monitor",
+            _ when role is null => IdentityRefusal.Encode(IdentityFault.NotHeld, principal.Name),
+            EntityKind.Monitor when role < EntityRole.Monitor => IdentityRefusal.Encode(
+                IdentityFault.NoMonitor,
+                principal.Name
+            ),
             EntityKind.Osd when role < EntityRole.Node => $"{principal.Name} may not run an OSD",
             EntityKind.Osd when !DaemonNames.MayRunOsd(principal.Name, id) =>
                 $"{principal.Name} may not run {(id is null ? "an OSD" : $"osd.{id}")}",

@@ -114,9 +114,10 @@ internal sealed partial class TcpConnection
 
     private void OnRefusal(ReadOnlySpan<byte> body)
     {
-        string why = $"{RemoteAddress} refuses: {Encoding.UTF8.GetString(body)}";
+        string text = Encoding.UTF8.GetString(body),
+            why = $"{RemoteAddress} refuses: {text}";
         _transport.Warn(why);
-        _transport.TellRefused(why);
+        _transport.TellRefused(why, IdentityRefusal.Decode(text));
         CloseWith(CloseReason.Protocol);
     }
 

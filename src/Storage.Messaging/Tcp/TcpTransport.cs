@@ -95,6 +95,10 @@ public sealed class TcpTransport : ITransport
     /// why.</summary>
     public event Action<string>? Refused;
 
+    /// <summary>Follows a <see cref="Refused"/> whose cause is what the other's map says of this process's identity.
+    /// </summary>
+    public event Action<IdentityFault, string>? Disowned;
+
     /// <summary>A process that has dialled this one is refused: whom it claims to be, its IP address, and why.
     /// </summary>
     public event Action<string, string, string>? CallerRefused;
@@ -235,7 +239,14 @@ public sealed class TcpTransport : ITransport
 
     internal void Warn(string message) => Warning?.Invoke(message);
 
-    internal void TellRefused(string why) => Refused?.Invoke(why);
+    internal void TellRefused(string why, IdentityFault fault = IdentityFault.None)
+    {
+        Refused?.Invoke(why);
+        if (fault != IdentityFault.None)
+        {
+            Disowned?.Invoke(fault, why);
+        }
+    }
 
     internal void TellCallerRefused(string who, NodeAddress from, string why) =>
         CallerRefused?.Invoke(who, from.Host ?? "", why);

@@ -37,6 +37,31 @@ public sealed class ConnectionGuardTests : IDisposable
     }
 
     [Theory]
+    [InlineData("node", 7, "closed NoMonitor")]
+    [InlineData("monitor", -1, "closed None")] // its certificate has ended
+    public void OnlyARefusalByTheMapDisownsTheCaller(string allow, int daysLeft, string outcome)
+    {
+        Listen(_cluster.Issue("node.a", "monitor"));
+        TcpTransport from = Transport(_cluster.Issue("x", allow, daysLeft), EntityKind.Monitor);
+        _fixture.Post(() =>
+        {
+            IdentityFault told = IdentityFault.None;
+            from.Disowned += (fault, _) => told = fault;
+            from.Connect(_address, new ScriptHandler { Closed = (_, _) => _events.Add($"closed {told}") })
+                .Send(MessageType.MonitorPing, [1]);
+        });
+        Expect(outcome);
+    }
+
+    // Release 1.5 sends the first two.
+    [Theory]
+    [InlineData("the identity x was withdrawn, or has another key now", IdentityFault.NotHeld)]
+    [InlineData("x may not run a monitor", IdentityFault.NoMonitor)]
+    [InlineData("the identity x was withdrawn", IdentityFault.Withdrawn)]
+    public void TheSentencesOfRefusalsAreAFormat(string text, IdentityFault fault) =>
+        Assert.Equal((text, fault), (IdentityRefusal.Encode(fault, "x"), IdentityRefusal.Decode(text)));
+
+    [Theory]
     [InlineData("osd.1", "osd", EntityKind.Osd, "message of osd.1")]
     [InlineData("osd.2", "osd", EntityKind.Osd, "osd.2 may not run osd.1")]
     [InlineData("osd.1", "osd", EntityKind.Monitor, "osd.1 may not run a monitor")]

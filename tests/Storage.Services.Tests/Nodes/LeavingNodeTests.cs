@@ -45,6 +45,26 @@ public sealed class LeavingNodeTests : IDisposable
         Assert.False(File.Exists(left));
     }
 
+    [Theory]
+    [InlineData("the identity node.host1 was withdrawn", true)]
+    [InlineData("the identity node.host1 was withdrawn, or has another key now", false)]
+    [InlineData("the certificate of node.host1 ended", false)]
+    public void ANodeThatWasRemovedWhileItWasOffLearnsItFromItsRefresh(string refusal, bool leaves)
+    {
+        new NodeFile("host1", "127.0.0.1", "127.0.0.1", 6800, [], new Dictionary<string, string>()).Write(_folder);
+
+        Exception? told = Record.Exception(() =>
+            NodeRefresh.LeaveIfRemoved(_folder, new RpcException(new Status(StatusCode.PermissionDenied, refusal)))
+        );
+
+        Assert.Equal((leaves, leaves), (told is Coding.OperatorException, HasLeft()));
+        SystemdUnit.ForgetRemoval(_folder);
+        Assert.False(HasLeft());
+
+        bool HasLeft() =>
+            Directory.GetDirectories(_folder).Any(one => File.Exists(Path.Combine(one, StopOrder.LeftFile)));
+    }
+
     [Fact]
     public void OnlyUnitsWithoutEntryAndFolderAreStrays()
     {

@@ -53,19 +53,6 @@ public sealed class MonitorAlarmTests : IDisposable
         Assert.False(second.IsSilenced || Start().IsSilenced);
     }
 
-    [Theory]
-    [InlineData("192.0.2.1:6789 is not believed: the identity node.n1 was withdrawn, or has another key now")]
-    [InlineData("192.0.2.1:6789 refuses: the certificate of node.n3 has ended")]
-    [InlineData("TLS with 192.0.2.1:6789 failed: unknown authority")]
-    public void OtherRefusalsLeaveTheAlarmOn(string why)
-    {
-        Dismissal dismissal = Start();
-        dismissal.OnRefused(why);
-
-        Assert.Null(dismissal.Judge(hasLeader: false, owesMessage: false));
-        Assert.False(dismissal.IsSilenced);
-    }
-
     [Fact]
     public async Task ALostQuorumIsToldAgainWhenClientsBeginToWaitAndAfterEachDayAlsoAcrossARestart()
     {

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.Monitor.Gateways;
 using Storage.Rpc.Admin;
 
@@ -24,9 +25,10 @@ internal static class AdminRights
 
         if (who.RightsIn(map) is not { } rights)
         {
+            bool isGone = map.Epoch >= who.Since && !map.Security.Entities.ContainsKey(who.Name);
             return who.Key.Length == 0
                 ? "this cluster is secure: use the folder of an identity (storage auth create)"
-                : $"the identity {who.Name} was withdrawn, or has another key now";
+                : IdentityRefusal.Encode(isGone ? IdentityFault.Withdrawn : IdentityFault.NotHeld, who.Name);
         }
 
         bool operates = rights.Cluster == Access.All;
