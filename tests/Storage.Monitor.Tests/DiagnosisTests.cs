@@ -63,6 +63,61 @@ public sealed partial class DiagnosisTests
         Assert.Equal(["PG_AVAILABILITY", "PG_DEGRADED"], health.Checks.Skip(2).Take(2).Select(c => c.Code).Order());
     }
 
+    [Theory]
+    [InlineData(3, 3, "'storage osd out 3 7' rebuilds its data, if the other hosts have room")]
+    [InlineData(3, 4, "'storage osd out 3 7' rebuilds its data, but too few hosts are left for pool cold")]
+    [InlineData(4, 4, "add a host, as too few are left to rebuild its data")]
+    public void MarkingOutIsAdvisedOnlyWhereItRebuildsSomething(int others, int cold, string advice)
+    {
+        _core.Change(draft =>
+        {
+            foreach (Cluster.PoolInfo pool in _core.Map.Pools)
+            {
+                draft.Set(pool with { Size = pool.Name == "cold" ? cold : others, MinSize = 2 });
+            }
+        });
+        Kill(3, 7);
+
+        Assert.Contains($"If it stays away, {advice}", Look().Causes[0].NextStep, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void TheAlarmOfADeadOsdTellsHowToFindItsDisk()
+    {
+        Kill(3);
+
+        Assert.Contains("'storage osd identify 3'", Look().Causes[0].NextStep, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void PeeringIsCriticalOnlyOnceItLasts()
+    {
+        Look();
+        _edit = group => group with { State = "peering" };
+
+        Cause brief = Assert.Single(Look().Causes);
+        Assert.Equal(("PG_AVAILABILITY", false, ""), (brief.Id, brief.IsCritical, brief.Effect));
+
+        for (int second = 0; second < 9; second++)
+        {
+            _core.Pass(1);
+            Look();
+        }
+
+        Assert.True(Look().Causes.Single(cause => cause.Id == "PG_AVAILABILITY").IsCritical);
+    }
+
+    [Fact]
+    public void PeeringAfterAFailureIsCriticalAtOnce()
+    {
+        _core.Change(draft => draft.Set(draft.FindPool("cold")! with { MinSize = 2 }));
+        Look();
+        Kill(3);
+        _edit = group => group with { State = "peering" };
+
+        Assert.Equal(DataState.Unavailable, Look().Causes.Single(cause => cause.Id == "osd.3").Harm);
+    }
+
     [Fact]
     public void ALowerMinSizeIsAdvisedOnlyForACodeWhoseWritesWait()
     {

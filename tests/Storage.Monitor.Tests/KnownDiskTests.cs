@@ -37,6 +37,20 @@ public sealed class KnownDiskTests
     }
 
     [Fact]
+    public void NobodyIsSentAfterASerialNumberThatIsNotKnown()
+    {
+        _cluster.Osd = report => report with { Device = "/dev/vdb" };
+        _cluster.Pass(3);
+        Kill();
+
+        Assert.Contains(
+            "no serial number is known: 'storage disk ls' on host1",
+            Identify().Text,
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
     public void AnUnchangedDiskIsNotWrittenAgain()
     {
         Report(s_fast);

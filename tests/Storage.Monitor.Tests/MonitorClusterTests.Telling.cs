@@ -55,32 +55,7 @@ public sealed partial class MonitorClusterTests
         const string GoOn = "connected clients go on",
             Waits = "osd.0 does not answer, so reads and writes to pool vms wait";
         Node last = _nodes[2];
-        Ask(
-            last,
-            "OsdCreate",
-            new OsdCreateRequest
-            {
-                Uuid = $"{CoreHarness.Uuid(0)}",
-                CrushWeight = 1,
-                Location = { ["root"] = "default", ["host"] = "h" },
-            },
-            OsdCreateReply.Parser
-        );
-        var osd = new FakeOsd(_network, 0, 55) { Answers = true };
-        osd.Connect(last.Options.Self.Address);
-        Assert.True(_loop.RunUntil(() => last.Daemon!.Map!.IsUp(new OsdId(0)), TimeSpan.FromSeconds(3)));
-        Ask(
-            last,
-            "PoolCreate",
-            new PoolCreateRequest
-            {
-                Name = "vms",
-                Size = 1,
-                Confirmed = true,
-            },
-            PoolCreateReply.Parser
-        );
-        Wait(1);
+        FakeOsd osd = StartPoolOnOneOsd(last);
         Kill(_nodes[0]);
         Kill(_nodes[1]);
 
@@ -107,6 +82,55 @@ public sealed partial class MonitorClusterTests
                 ],
                 (string text) => Assert.Contains(effect, text, StringComparison.Ordinal)
             );
+    }
+
+    [Fact]
+    public void AMonitorThatIsCutOffLeadsWithWhatItKnows()
+    {
+        Node last = _nodes[2];
+        StartPoolOnOneOsd(last);
+        _network.Partition(["mon3"], ["mon1", "mon2", "osd0"]);
+
+        Assert.True(_loop.RunUntil(() => last.Daemon!.Alarm?.Cause.Harm == "unavailable", TimeSpan.FromSeconds(60)));
+
+        HealthCause cause = last.Daemon!.Alarm!.Cause;
+        Assert.Matches(
+            "^mon.c reaches no other host, and has no quorum since [^;]*; if only mon.c is cut off, the others go on; "
+                + "otherwise reads and writes to pool vms wait",
+            cause.Sentence
+        );
+        Assert.StartsWith("run 'storage status' on another node", cause.NextStep, StringComparison.Ordinal);
+    }
+
+    private FakeOsd StartPoolOnOneOsd(Node last)
+    {
+        Ask(
+            last,
+            "OsdCreate",
+            new OsdCreateRequest
+            {
+                Uuid = $"{CoreHarness.Uuid(0)}",
+                CrushWeight = 1,
+                Location = { ["root"] = "default", ["host"] = "h" },
+            },
+            OsdCreateReply.Parser
+        );
+        var osd = new FakeOsd(_network, 0, 55) { Answers = true };
+        osd.Connect(last.Options.Self.Address);
+        Assert.True(_loop.RunUntil(() => last.Daemon!.Map!.IsUp(new OsdId(0)), TimeSpan.FromSeconds(3)));
+        Ask(
+            last,
+            "PoolCreate",
+            new PoolCreateRequest
+            {
+                Name = "vms",
+                Size = 1,
+                Confirmed = true,
+            },
+            PoolCreateReply.Parser
+        );
+        Wait(1);
+        return osd;
     }
 
     [Fact]

@@ -42,6 +42,7 @@ internal static partial class Remedies
         "osd clear-errors",
         "osd convert",
         "osd df",
+        "osd identify",
         "osd ok-to-stop",
         "osd perf",
         "osd replace",

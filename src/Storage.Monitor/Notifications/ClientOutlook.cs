@@ -10,4 +10,10 @@ public sealed record ClientOutlook(DataState Harm, string Text)
     /// <summary>The OSDs have not been asked yet.</summary>
     public static ClientOutlook Unknown { get; } =
         new(DataState.Unknown, "whether clients go on is not known yet: they wait if an OSD has failed too");
+
+    /// <summary>Whether the monitors that are silent may have a quorum behind a cut link.</summary>
+    internal bool MayBeCutOff { get; init; }
+
+    /// <summary>Whether no daemon of another host answers, not even with a refusal.</summary>
+    internal bool IsAlone { get; init; }
 }

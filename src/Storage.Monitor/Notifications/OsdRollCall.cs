@@ -93,24 +93,43 @@ internal sealed class OsdRollCall(
 
     private ClientOutlook Describe(ClusterMap map, HashSet<OsdId> silent)
     {
+        // Only a refused connection proves a monitor dead. The others may be behind a cut link, and have a quorum.
+        int unheard = peers.All.Count(peer => peer is { IsOpen: false, IsRefused: false });
+        bool mayBeCutOff = 2 * unheard > roster.Monitors.Count;
         KeyValuePair<long, DataState>[] harms = FindHarms(map, silent);
         if (harms.Length == 0)
         {
             return new ClientOutlook(
                 DataState.Healthy,
                 "connected clients go on reading and writing until an OSD fails"
-            );
+            )
+            {
+                MayBeCutOff = mayBeCutOff,
+            };
         }
 
+        bool isAlone = mayBeCutOff && unheard == peers.All.Count() && AnswersOnlyOwnHost(map, silent);
         var text = new CauseText(map, status.View(), new PoolStates(map, context.Leader.Statistics, [], 1));
         string[] names = [.. silent.OrderBy(osd => osd.Value).Select(osd => osd.ToString())];
         string why =
-            names.Length == 0 ? "" : $"{CauseText.Join(names)} {(names.Length == 1 ? "does" : "do")} not answer, so ";
+            isAlone || names.Length == 0
+                ? ""
+                : $"{CauseText.Join(names)} {(names.Length == 1 ? "does" : "do")} not answer, so ";
+        string doubt = mayBeCutOff ? $"if only mon.{context.Name} is cut off, the others go on; otherwise " : "";
+        return new ClientOutlook(harms.Max(harm => harm.Value), doubt + why + text.Effect(harms))
+        {
+            MayBeCutOff = mayBeCutOff,
+            IsAlone = isAlone,
+        };
+    }
 
-        // Only a refused connection proves a monitor dead. The others may be behind a cut link, and have a quorum.
-        int unheard = peers.All.Count(peer => peer is { IsOpen: false, IsRefused: false });
-        string doubt = 2 * unheard > roster.Monitors.Count ? $", unless only mon.{context.Name} is cut off" : "";
-        return new ClientOutlook(harms.Max(harm => harm.Value), why + text.Effect(harms) + doubt);
+    // In a cluster on one machine all hosts have one address.
+    private bool AnswersOnlyOwnHost(ClusterMap map, HashSet<OsdId> silent)
+    {
+        string? own = roster.Monitors.FirstOrDefault(monitor => monitor.Id == context.Id)?.Address.Host;
+        OsdInfo[] heard = [.. map.Osds.Where(osd => osd.IsUp && !silent.Contains(osd.Id))];
+        var domains = new Core.FailureDomains(map.Crush);
+        return heard.All(osd => osd.Address.Host == own) && heard.CountBy(osd => domains.DomainOf(osd.Id)).Count() < 2;
     }
 
     private sealed class Round(ClusterMap map)

@@ -63,20 +63,35 @@ internal sealed class QuorumAlarm(
         // A monitor that is cut off cannot know whether the others have a quorum.
         string[] silent = [.. heard[false].Select(monitor => "mon." + monitor.Name)];
         long began = Raised?.BeganUnixMs ?? context.UnixMilliseconds - (long)lasted.TotalMilliseconds;
+        string lack = $"has no quorum since {CauseText.Time(began, context.UnixMilliseconds)}";
+        ClientOutlook outlook = osds.Outlook;
         _heldAt = context.Loop.Now;
         Raised = Begin(
             began,
             new HealthCause
             {
                 Id = "quorum",
-                What =
-                    $"mon.{context.Name} has no quorum since {CauseText.Time(began, context.UnixMilliseconds)}"
-                    + (silent.Length > 0 ? $", and does not hear {CauseText.Join(silent)}" : ""),
-                Effect = $"{osds.Outlook.Text}; nothing can be changed and no failure is handled",
+                What = outlook.IsAlone
+                    ? $"mon.{context.Name} reaches no other host, and {lack}"
+                    : $"mon.{context.Name} {lack}"
+                        + (silent.Length > 0 ? $", and does not hear {CauseText.Join(silent)}" : ""),
+                Effect = outlook switch
+                {
+                    { MayBeCutOff: false } => $"{outlook.Text}; nothing can be changed and no failure is handled",
+                    { Harm: DataState.Healthy } => $"{outlook.Text}; unless only mon.{context.Name} is cut off, "
+                        + "nothing can be changed and no failure is handled",
+                    _ => $"{outlook.Text}, and no failure is handled",
+                },
                 Harm = Harm,
                 NextStep =
-                    "run 'storage mon status'. Start the missing monitors with 'storage node start' on their nodes, "
-                    + "and check the network between them. If they are lost for good, see 'storage mon rebuild --help'",
+                    (
+                        outlook.MayBeCutOff
+                            ? "run 'storage status' on another node. If it finds a quorum, check the network of "
+                                + $"mon.{context.Name}. Otherwise start"
+                            : "run 'storage mon status'. Start"
+                    )
+                    + " the missing monitors with 'storage node start' on their nodes, and check the network between "
+                    + "them. If they are lost for good, see 'storage mon rebuild --help'",
                 Daemons = { silent },
             }
         );

@@ -57,7 +57,8 @@ internal sealed class OsdOrderVerbs(MonitorContext context, OsdRequests requests
             else
             {
                 result.Changed.Add(osd.Value);
-                result.Message = $"{osd} is {device}; its activity light blinks once a second for a minute";
+                string place = context.Leader.Domains.HostOf(osd) is { } host ? $" on {host}" : "";
+                result.Message = $"{osd}{place} is {device}; its activity light blinks once a second for a minute";
             }
 
             reply(refusal, result);
@@ -73,7 +74,14 @@ internal sealed class OsdOrderVerbs(MonitorContext context, OsdRequests requests
             ? (
                 Refusal.None,
                 $"{state}, so its light cannot blink. Its disk in {host} was last known as {disk}. A device's name can "
-                    + "change at a boot, so go by the serial number"
+                    + "change at a boot"
+                    + (
+                        // The model and the serial number stand in parentheses.
+                        disk.Contains('(', StringComparison.Ordinal)
+                            ? ", so go by the serial number"
+                            : $", and no serial number is known: 'storage disk ls' on {host} lists its disks as they "
+                                + "are now"
+                    )
             )
             : (
                 new Refusal(

@@ -50,6 +50,10 @@ public readonly record struct PgView(
     /// not reported one yet. Empty in a pool of copies.</summary>
     public IReadOnlyList<int> Shards { get; init; } = [];
 
+    /// <summary>Whether it peers with none of its OSDs down, and has done so only for a few seconds. Each move of a
+    /// copy or a primary makes it do that.</summary>
+    internal bool PeersBriefly { get; init; }
+
     /// <summary>Whether the state has a word.</summary>
     /// <param name="word">As in <c>degraded</c>.</param>
     /// <returns>True if so.</returns>
@@ -72,6 +76,7 @@ public sealed class ClusterStatistics
 {
     private static readonly TimeSpan RateLifetime = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan ReportLifetime = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan UsualPeering = TimeSpan.FromSeconds(8);
     private readonly Dictionary<int, OsdReport> _osds = [];
     private readonly Dictionary<PgId, PgReport> _groups = [];
     private readonly Dictionary<long, Traffic> _pools = [];
@@ -260,6 +265,14 @@ public sealed class ClusterStatistics
             : report.Reporter != mapping.Primary ? "peering"
             : report.Statistics.State;
         var view = new PgView(group, state, mapping, report.Statistics, report.Epoch);
+        if (view.Is("peering") && !view.Is("stale"))
+        {
+            view = view with
+            {
+                PeersBriefly = now - report.SettledAt < UsualPeering && map.AssignedTo(group).All(map.IsUp),
+            };
+        }
+
         return map.FindPool(group.Pool)?.Layout is { } layout ? WithShards(view, layout) : view;
     }
 
@@ -333,7 +346,15 @@ public sealed class ClusterStatistics
                 || (primary != known.Reporter && statistics.Epoch > known.Epoch)
             )
             {
-                _groups[group.Group] = new PgReport(group, statistics.Osd, statistics.Epoch, now);
+                bool isUnsettled =
+                    known.Statistics is not null && !group.State.Contains("active", StringComparison.Ordinal);
+                _groups[group.Group] = new PgReport(
+                    group,
+                    statistics.Osd,
+                    statistics.Epoch,
+                    now,
+                    isUnsettled ? known.SettledAt : now
+                );
             }
         }
     }
@@ -360,5 +381,12 @@ public sealed class ClusterStatistics
         TimeSpan RatesAt
     );
 
-    private readonly record struct PgReport(PgStatistics Statistics, OsdId Reporter, Epoch Epoch, TimeSpan At);
+    // SettledAt is the time of the last report in which the PG was active, or else of its first one.
+    private readonly record struct PgReport(
+        PgStatistics Statistics,
+        OsdId Reporter,
+        Epoch Epoch,
+        TimeSpan At,
+        TimeSpan SettledAt
+    );
 }

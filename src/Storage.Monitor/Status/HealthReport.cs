@@ -373,6 +373,8 @@ public static class HealthReport
             $"Reduced data availability: {Plural(unavailable.Length, "pg")} {kind}",
             [.. unavailable.Select(Describe)],
             unknownOnly ? "their primaries have not reported to this leader yet"
+                : unavailable.All(view => view.PeersBriefly || view.State == "unknown")
+                    ? "wait a few seconds: they peer, as after each move of a copy or a primary"
                 : readableOnly
                     ? "they have fewer shards than min_size: start the OSDs that are down, or mark them out if other "
                         + "OSDs can take their shards"

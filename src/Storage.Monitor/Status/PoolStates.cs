@@ -90,6 +90,11 @@ internal sealed class PoolStates
             return acting.Length == 0 ? DataState.Unavailable : DataState.Unknown;
         }
 
+        if (view.PeersBriefly)
+        {
+            return DataState.Unknown;
+        }
+
         if (view.Is("stale") || !view.Is("active"))
         {
             return view.Is("readonly") && !view.Is("stale") ? DataState.ReadOnly : DataState.Unavailable;

@@ -228,9 +228,10 @@ internal sealed class DaemonCauses(
         PlacedDaemon first = daemons[0];
         bool isGateway = first.Absence == HealthCodes.GatewayDown,
             several = daemons.Length > 1;
+        bool hasNodes = map.Security.Entities.Values.Any(entity => entity.Rights.IsNode);
+        string log = hasNodes ? $" ('journalctl STORAGE_OSD={first.Name}')" : "";
         string start =
-            map.Security.Entities.Values.Any(entity => entity.Rights.IsNode)
-                ? $"run 'storage node start' on {first.Host ?? "its node"}"
+            hasNodes ? $"run 'storage node start' on {first.Host ?? "its node"}"
             : isGateway ? "start it again ('storage daemon ls' names it for 'storage daemon start NAME')"
             : $"start it again ('storage daemon start {string.Join(' ', daemons.Select(daemon => daemon.Name))}')";
         Add(
@@ -243,8 +244,9 @@ internal sealed class DaemonCauses(
             isGateway ? $"{start}. If a gateway is gone for good, run 'storage gateway rm {first.Name}'"
                 : first.Osd is not { } osd ? $"{start}. If its disk is lost, run 'storage mon rm {first.Name[4..]}'"
                 : HaveStopped(daemons) ? start
-                : $"read the log of {first.Name}, and {start}. If its disk is dead, run 'storage osd replace "
-                    + $"{osd.Id.Value} --device /dev/NEW' there",
+                : $"read the log of {first.Name}{log}, and {start}. If its disk is dead, run 'storage osd replace "
+                    + $"{osd.Id.Value} --device /dev/NEW' there; 'storage osd identify {osd.Id.Value}' names the disk "
+                    + "to pull",
             daemons
         );
     }
@@ -252,11 +254,21 @@ internal sealed class DaemonCauses(
     private static bool HaveStopped(PlacedDaemon[] daemons) =>
         daemons.Any(daemon => daemon.Osd is not null) && daemons.All(daemon => daemon.Osd?.HasStopped != false);
 
-    private static string MarkOut(PlacedDaemon[] daemons) =>
-        daemons.Where(daemon => daemon.Osd is { IsIn: true }).Select(daemon => daemon.Osd!.Id.Value).ToArray()
-            is [_, ..] numbers
-            ? $"'storage osd out {string.Join(' ', numbers)}' rebuilds its data, if other hosts can take it"
-            : "see 'A node is lost' in the manual";
+    private string MarkOut(PlacedDaemon[] daemons)
+    {
+        const string Manual = "see 'A node is lost' in the manual";
+        OsdId[] osds = [.. daemons.Where(daemon => daemon.Osd is { IsIn: true }).Select(daemon => daemon.Osd!.Id)];
+        if (osds.Length == 0)
+        {
+            return Manual;
+        }
+
+        ILookup<bool, string> pools = SparePlaces.FindWithout(map, osds);
+        string rebuilds = $"'storage osd out {string.Join(' ', osds.Select(osd => osd.Value))}' rebuilds its data";
+        return !pools.Contains(false) ? $"{rebuilds}, if the other hosts have room"
+            : pools.Contains(true) ? $"{rebuilds}, but too few hosts are left for {CauseText.Join(pools[false])}"
+            : $"add a host, as too few are left to rebuild its data; {Manual}";
+    }
 
     // OSDs are marked down sooner than gateways, so they tell the time better.
     private static long SinceOf(PlacedDaemon[] daemons) =>
