@@ -67,7 +67,7 @@ public sealed class NodeJoin(NodeRequest request, Action<string> report)
         if (hasMonitor && monitors > 2 && monitors % 2 == 0)
         {
             report(
-                $"the cluster has {monitors} monitors now, which survive no more failures than {monitors - 1}. Add one "
+                $"the cluster now has {MonitorMargin.Describe(monitors)}, as with {monitors - 1}. Add one "
                     + "more, or remove one with 'storage mon rm NAME'"
             );
         }

@@ -33,12 +33,21 @@ public sealed class NodeRemoval(
             await admin.NodeDrainAsync(new() { Name = host, DryRun = true }, cancellationToken: cancellation);
         }
 
+        return DescribePlan(map, host);
+    }
+
+    /// <summary>What the removal of a host does, as a clause.</summary>
+    internal static string DescribePlan(ClusterMap map, string host)
+    {
         var daemons = HostDaemons.Of(map, host);
         string?[] steps =
         [
             daemons.Osds.Count > 0 ? "its data moves to the other hosts" : null,
             daemons.Names.Any() ? $"its daemons are stopped and removed ({string.Join(", ", daemons.Names)})" : null,
             map.Security.Entities.ContainsKey(Entity.NodePrefix + host) ? "its identity is withdrawn" : null,
+            daemons.Monitors.Count > 0
+                ? $"that leaves {MonitorMargin.Describe(map.Monitors.Count - daemons.Monitors.Count)}"
+                : null,
         ];
         string told = string.Join("; ", steps.OfType<string>());
         return $"{host} would leave the cluster for good{(told.Length > 0 ? ": " : "")}{told}";
@@ -63,7 +72,7 @@ public sealed class NodeRemoval(
         var osds = new OsdIdsRequest { Osds = { HostDaemons.Of(map, host).Osds.Select(osd => osd.Id.Value) } };
         if (osds.Osds.Count > 0)
         {
-            await OsdDrain.RunAsync(admin, osds, host, report, cancellation, RefuseCancelledAsync);
+            await DrainAsync(host, osds, RefuseCancelledAsync);
         }
 
         // Guests may have come during the hours of the drain.
@@ -97,6 +106,24 @@ public sealed class NodeRemoval(
                     $"the removal of {host} was cancelled, or finished by another command; see 'storage node ls'."
                 );
             }
+        }
+    }
+
+    /// <summary>Waits for the data to move, and tells whoever interrupts that how to go on.</summary>
+    internal async Task DrainAsync(string host, OsdIdsRequest osds, Func<Task>? check)
+    {
+        try
+        {
+            await OsdDrain.RunAsync(admin, osds, host, report, cancellation, check);
+        }
+        catch (Exception e)
+            when (e is OperationCanceledException or RpcException && cancellation.IsCancellationRequested)
+        {
+            report(
+                $"the drain of {host} goes on. 'storage node rm {host}' finishes the removal, and 'storage node rm "
+                    + $"{host} --cancel' takes it back"
+            );
+            throw;
         }
     }
 
@@ -178,7 +205,7 @@ public sealed class NodeRemoval(
         if (map.Monitors.Count - daemons.Monitors.Count is var left && daemons.Monitors.Count > 0 && left % 2 == 0)
         {
             report(
-                $"{left} monitors are left, which survive no more failures than {left - 1}. Give another node one: "
+                $"the cluster is left with {MonitorMargin.Describe(left)}. Give another node one: "
                     + "'storage auth caps node.NAME --allow monitor', then 'storage join' there"
             );
         }
