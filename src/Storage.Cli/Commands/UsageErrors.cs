@@ -29,7 +29,8 @@ internal static class UsageErrors
         CommandResult result = parsed.CommandResult;
         if (parsed.Action is SynchronousCommandLineAction and not ParseErrorAction)
         {
-            return []; // help, or the version
+            // Help, or the version. The help of a group would look like that of a command that it lacks.
+            return parsed.UnmatchedTokens is [[not '-', ..], ..] ? UnknownCommand(parsed) : [];
         }
 
         string path = Path(result);
@@ -52,17 +53,9 @@ internal static class UsageErrors
             return [];
         }
 
-        if (parsed.UnmatchedTokens is [string word, ..] && GroupBefore(parsed, word) is { } group)
+        if (UnknownCommand(parsed) is [_, ..] unknown)
         {
-            path = Path(group);
-            IEnumerable<string> names = group
-                .Command.Subcommands.Where(command => !command.Hidden)
-                .Select(command => command.Name);
-            return
-            [
-                $"storage: {path} has no command '{word}'{NearestName.Suggest(word, names)}",
-                $"{path} --help tells more",
-            ];
+            return unknown;
         }
 
         if (result.Command.Subcommands.Count > 0)
@@ -79,6 +72,24 @@ internal static class UsageErrors
             .Concat(surplus.Select(word => $"'{word}' is one word too many"))
             .Distinct(StringComparer.Ordinal);
         return [.. errors.Select(text => $"storage: {text}"), Usage(path, result.Command)];
+    }
+
+    private static string[] UnknownCommand(ParseResult parsed)
+    {
+        if (parsed.UnmatchedTokens is not [string word, ..] || GroupBefore(parsed, word) is not { } group)
+        {
+            return [];
+        }
+
+        string path = Path(group);
+        IEnumerable<string> names = group
+            .Command.Subcommands.Where(command => !command.Hidden)
+            .Select(command => command.Name);
+        return
+        [
+            $"storage: {path} has no command '{word}'{NearestName.Suggest(word, names)}",
+            $"{path} --help tells more",
+        ];
     }
 
     // The group that a word stands behind, if it is one: the parser passes over a word that is no command, and takes a

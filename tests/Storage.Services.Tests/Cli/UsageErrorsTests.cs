@@ -9,6 +9,7 @@ public sealed class UsageErrorsTests
 {
     [Theory]
     [InlineData("volume creat x", "storage volume has no command 'creat'; did you mean 'create'?")]
+    [InlineData("volume creat --help", "storage volume has no command 'creat'; did you mean 'create'?")]
     [InlineData("stauts", "storage has no command 'stauts'; did you mean 'status'?")]
     [InlineData("crush rul ls", "storage crush has no command 'rul'; did you mean 'rule'?")]
     [InlineData("--data here vlume create x", "storage has no command 'vlume'; did you mean 'volume'?")]
@@ -35,6 +36,8 @@ public sealed class UsageErrorsTests
     [InlineData("pool create p --size 3")]
     [InlineData("volume")] // the list of verbs is the answer
     [InlineData("volume create --help")]
+    [InlineData("volume create one two three --help")]
+    [InlineData("volume --help")]
     [InlineData("object rm --pool p -- --odd")]
     [InlineData("pg deep-scrub volumes osd.3 2.1f")]
     public void WhatIsRightIsLeftAlone(string line) => Assert.Empty(Find(line));
