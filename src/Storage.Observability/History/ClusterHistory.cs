@@ -20,7 +20,7 @@ public readonly record struct ClusterSample(
 /// <summary>An OSD at one look.</summary>
 public readonly record struct OsdSample(long UnixSeconds, float Fill, float CommitLatency, float Operations);
 
-/// <summary>A pool at one look. Rates are per second.</summary>
+/// <summary>A pool at one look. Rates are per second, and means since the look before.</summary>
 public readonly record struct PoolSample(
     long UnixSeconds,
     float Reads,
@@ -42,6 +42,7 @@ public sealed class ClusterHistory
     private const int ManyOsds = 100; // beyond, each is noted every five minutes
 
     private (long Time, Dictionary<int, IoTotals> Totals)? _before;
+    private Dictionary<long, IoTotals?>? _poolTotals; // as they were at _osdsNotedAt
     private long _osdsNotedAt;
 
     /// <summary>Every sample of the last ten minutes, oldest first.</summary>
@@ -95,9 +96,10 @@ public sealed class ClusterHistory
             || IsOutside(_osdsNotedAt, cluster.Osds.Count > ManyOsds ? 5 * Minute : Minute)
         )
         {
-            _osdsNotedAt = now;
             Osds = cluster.Osds.ToImmutableDictionary(osd => osd.Id, Extend);
             Pools = cluster.Pools.ToImmutableDictionary(pool => pool.Id, ExtendPool);
+            _poolTotals = cluster.Pools.ToDictionary(pool => pool.Id, pool => (IoTotals?)pool.Totals);
+            _osdsNotedAt = now;
         }
 
         bool IsOutside(long at, int seconds) => at <= now - seconds || at > now;
@@ -106,7 +108,7 @@ public sealed class ClusterHistory
         float All(Func<IoTotals, double> count) => totals.Keys.Sum(osd => More(osd, count));
         PoolSample[] ExtendPool(PoolInfo pool)
         {
-            IoRates rates = pool.ClientIo ?? new();
+            IoRates rates = MeanRates(pool, now - _osdsNotedAt) ?? pool.ClientIo ?? new();
             return
             [
                 .. Pools.GetValueOrDefault(pool.Id, []).Where(old => !IsOutside(old.UnixSeconds, Day)),
@@ -141,6 +143,25 @@ public sealed class ClusterHistory
                 ];
         }
     }
+
+    // The rates of the moment miss whatever happened between two samples. Null if there is nothing to compare with: a
+    // new leader counts from zero, and one of an older release counts nothing.
+    private IoRates? MeanRates(PoolInfo pool, double seconds) =>
+        seconds > 0
+        && pool.Totals is { } now
+        && _poolTotals?.GetValueOrDefault(pool.Id, new()) is { } then
+        && now.Reads >= then.Reads
+        && now.Writes >= then.Writes
+        && now.ReadBytes >= then.ReadBytes
+        && now.WriteBytes >= then.WriteBytes
+            ? new IoRates
+            {
+                ReadOpsPerSecond = (now.Reads - then.Reads) / seconds,
+                WriteOpsPerSecond = (now.Writes - then.Writes) / seconds,
+                ReadBytesPerSecond = (now.ReadBytes - then.ReadBytes) / seconds,
+                WriteBytesPerSecond = (now.WriteBytes - then.WriteBytes) / seconds,
+            }
+            : null;
 
     /// <summary>How fast clients' data grows, bytes a second, by least squares; null with less than six hours to go
     /// by, because one import in a short history would look like a cluster that is full today.</summary>

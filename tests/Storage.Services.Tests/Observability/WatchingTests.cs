@@ -9,6 +9,31 @@ public sealed class WatchingTests
     private static readonly DateTimeOffset s_start = DateTimeOffset.UnixEpoch.AddYears(57);
 
     [Fact]
+    public void APoolsGraphHasWhatWasWrittenBetweenTwoSamples()
+    {
+        var history = new ClusterHistory();
+        var status = new StatusReply
+        {
+            ClientIo = new(),
+            Recovery = new(),
+            Usage = new(),
+        };
+        long[] written = [1000, 7000, 7000, 60]; // at last a new leader counts
+        for (int minute = 0; minute < written.Length; minute++)
+        {
+            var pool = new PoolInfo
+            {
+                Id = 2,
+                ClientIo = new(),
+                Totals = new() { WriteBytes = written[minute] },
+            };
+            history.Add(new ClusterPicture(status, [], [pool]), s_start.AddMinutes(minute));
+        }
+
+        Assert.Equal([0f, 100f, 0f, 0f], history.Pools[2].Select(sample => sample.WriteBytes));
+    }
+
+    [Fact]
     public void TheHistoryKeepsADayAndKnowsHowDataGrows()
     {
         var history = new ClusterHistory();
