@@ -74,7 +74,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         await browser.PressAsync("Detach by force host1", "Fences the node");
         await browser.PressAsync("Do it", "volume tour is detached from host1");
         await browser.SeeAsync("fenced");
-        await browser.PressAsync("Roll back to one", "what was written since is lost");
+        await browser.PressAsync("Roll back one", "what was written since is lost");
         await browser.PressAsync("Do it", "volume tour is what it was at tour@one");
         await browser.FollowAsync("Jobs");
         await browser.FollowAsync("all");

@@ -28,6 +28,10 @@ internal sealed record ClusterState(ClusterPicture? Picture, bool HasQuorum, str
         : !IsCurrent ? ("warn", "Unknown")
         : Picture!.Status.Health switch
         {
+            HealthStatus.Ok
+                when Alert.Of(Picture.Status.Causes, Picture.Status.Checks).Count(alert => alert.IsMuted)
+                    is > 0
+                        and var muted => ("", $"Healthy, {muted} muted"),
             HealthStatus.Ok => ("good", "Healthy"),
             HealthStatus.Warn when Picture.Status.Causes.Any(cause => !cause.Muted && NoticeText.IsCritical(cause)) => (
                 "bad",
