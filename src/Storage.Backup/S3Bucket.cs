@@ -27,7 +27,11 @@ public sealed class S3Bucket : IBucket, IDisposable
     public S3Bucket(BucketAddress address, string prefix, IKeySource keys, RetryPolicy policy, Action<string>? notice)
     {
         _connections = StoreClient.NewConnections(usesProxy: true, Encoding.UTF8, address.CaPem);
-        _client = new StoreClient(_connections, address, keys, policy, TimeProvider.System) { Notice = notice };
+        _client = new StoreClient(_connections, address, keys, policy, TimeProvider.System)
+        {
+            Notice = notice,
+            Retrying = failure => Retrying?.Invoke(failure is null ? null : Failed("", failure).Message),
+        };
         _settling = policy.FirstPause * 6;
         _bucket = address.Bucket;
         _prefix = prefix;
@@ -36,6 +40,13 @@ public sealed class S3Bucket : IBucket, IDisposable
     /// <summary>What errors call the bucket for readers who may not know where it is. They then show neither its name
     /// nor the store's address or words, which may quote the access key. Null lets errors tell all.</summary>
     public string? Alias { get; init; }
+
+    /// <summary>The command that errors under an <see cref="Alias"/> recommend to operators.</summary>
+    public string Inquiry { get; init; } = "storage volume backup ls";
+
+    /// <summary>Hears, in the words of an error, why a request is being repeated, and null whenever the store has
+    /// answered well. It is called on any thread.</summary>
+    public Action<string?>? Retrying { get; init; }
 
     /// <summary>Opens a bucket as a user names it; nothing is sent yet.</summary>
     /// <param name="place"><c>BUCKET</c> or <c>BUCKET/PREFIX</c>; <c>s3://</c> may stand before it.</param>
@@ -308,13 +319,18 @@ public sealed class S3Bucket : IBucket, IDisposable
     /// <summary>Closes the connections.</summary>
     public void Dispose() => _connections.Dispose();
 
-    private BackupException Failed(string name, StoreException error) =>
-        new(
+    private BackupException Failed(string name, StoreException error)
+    {
+        // The settings are the first thing that is read, so what fails there is the bucket as a whole.
+        bool isOfBucket = name is "" or RepositorySettings.Key || error.IsTransient;
+        string what = isOfBucket ? "" : $", {(Alias is null ? _prefix : "")}{name}";
+        return new(
             Alias is null
-                ? $"bucket {_bucket}, {_prefix}{name}: {error.Message}"
-                : $"{Alias}, {name}: {Outline(error)}; 'storage volume backup ls' may tell an operator more",
+                ? $"bucket {_bucket}{what}: {error.Message}"
+                : $"{Alias}{what}: {Outline(error)}; '{Inquiry}' may tell an operator more",
             error
         );
+    }
 
     private static string Outline(StoreException error) =>
         error switch

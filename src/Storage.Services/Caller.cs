@@ -27,6 +27,10 @@ public sealed record Caller(Principal Principal)
     /// <summary>Takes the share of long work that is done, from 0 to 1; called on any thread.</summary>
     public Action<double> Progress { get; init; } = static _ => { };
 
+    /// <summary>Takes the failure that the work is trying to get past, and null when it has; called on any thread.
+    /// </summary>
+    internal Action<string?> Retrying { get; init; } = static _ => { };
+
     /// <summary>Looks for clients that the next step would stop, and tells <see cref="Announce"/> of them.</summary>
     /// <param name="time">The clock.</param>
     /// <param name="find">Gives one of <see cref="Outage.Effects"/>, or null.</param>

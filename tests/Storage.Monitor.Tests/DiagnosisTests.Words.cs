@@ -15,6 +15,20 @@ public sealed partial class DiagnosisTests
         + "know, and so nothing was sent to it; an operator can name its authority with --ca-file";
 
     [Fact]
+    public void TheRemedyOfAPauseIsToResumeAndNamesTheVolume()
+    {
+        _jobs = JobHealth.None with
+        {
+            Lapsed = ["volume vms/db: it gets no backups from schedule vms/bak, because it is paused"],
+        };
+
+        string told = Assert.Single(Look().Causes).Checks.First().Detail[^1];
+
+        Assert.Matches("resume the schedule.*accept-lapse vms/db'", told);
+        Assert.DoesNotContain("--replace", told, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void TheRetriesOfAJobAndItsScheduleAreOneThingWithItsWholeRemedy()
     {
         _jobs = new JobHealth([], [$"job 1-a (backup vms/db to far): {Error}"]);

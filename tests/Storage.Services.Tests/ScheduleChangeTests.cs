@@ -109,6 +109,39 @@ public sealed class ScheduleChangeTests
         });
 
     [Fact]
+    public void PausingAnnouncesTheWarningWhichNamesTheSchedule() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync(3600);
+            List<string> told = [];
+            Caller caller = Caller.Self with { Warn = told.Add };
+            await Schedules.UpdateAsync(new() { Schedule = Often, Paused = true }, caller, default);
+
+            Assert.Matches("health warns.*'storage volume accept-lapse pool/disk'", Assert.Single(told));
+            Assert.EndsWith(
+                "because it is paused; 'storage schedule resume pool/often' ends that",
+                Assert.Single(await _world.Observer.Protection.SurveyAsync(default))
+            );
+        });
+
+    [Fact]
+    public void ANameInAnotherPlaceIsSuggestedOnlyToThoseWhoMayReadIt() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync(3600);
+            Caller shop = await _world.Volumes.AddTenantAsync("shop");
+            await _world.Observer.Context.Client.ConfirmMapAsync();
+            const string Name = "fast/shop/often";
+            foreach ((Caller who, bool isTold) in ((Caller, bool)[])[(Caller.Self, true), (shop, false)])
+            {
+                Task pausing = Schedules.UpdateAsync(new() { Schedule = Name, Paused = true }, who, default);
+                Assert.Equal(isTold, (await FailsAsync(ErrorCode.NotFound, pausing)).Contains(Often));
+                Task removing = Schedules.RemoveAsync(new() { Schedule = Name, MustExist = true }, who, default);
+                Assert.Equal(isTold, (await FailsAsync(ErrorCode.NotFound, removing)).Contains(Often));
+            }
+        });
+
+    [Fact]
     public void CreatingAPausedScheduleAgainResumesItOnlyWithReplace() =>
         _world.Run(async () =>
         {

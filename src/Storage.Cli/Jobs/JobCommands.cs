@@ -59,7 +59,7 @@ internal static class JobCommands
                         job.Id,
                         job.Kind,
                         job.Description,
-                        job.State,
+                        job.State + (job is { Done: false, Error: not null } ? ", retrying" : ""),
                         Share(job),
                         Left(job),
                         job.Created,
@@ -68,6 +68,13 @@ internal static class JobCommands
                 }
 
                 run.Print(jobs, console => console.Write(table));
+                foreach (Job job in jobs)
+                {
+                    if (JobStates.ObstacleOf(job) is { } obstacle)
+                    {
+                        ServiceCalls.Warn($"job {job.Id}: {obstacle}");
+                    }
+                }
             }
         );
     }
@@ -109,7 +116,9 @@ internal static class JobCommands
                         {
                             last = job;
                             string line =
-                                $"{job.State}, {Share(job)}" + (job.Runner.Length > 0 ? $", at {job.Runner}" : "");
+                                $"{job.State}, {Share(job)}"
+                                + (job.Runner.Length > 0 ? $", at {job.Runner}" : "")
+                                + (JobStates.ObstacleOf(job) is { } obstacle ? $"; {obstacle}" : "");
                             if (!job.Done && line != shown)
                             {
                                 shown = line;

@@ -82,10 +82,7 @@ internal static class ScheduleChangeCommands
                     (services, caller) => services.Schedules.RunAsync(request, caller, cancellation),
                     cancellation
                 );
-                run.Print(
-                    now,
-                    $"schedule {now.Name}: a {now.Kind} is due now; 'storage schedule ls' shows how it goes"
-                );
+                run.Print(now, $"{ScheduleText.AfterAsking(now)}; 'storage schedule ls' shows how it goes");
             }
         );
     }

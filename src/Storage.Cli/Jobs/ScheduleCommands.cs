@@ -29,9 +29,9 @@ internal static class ScheduleCommands
     internal static string Sentence(Schedule schedule) =>
         $"schedule {schedule.Name}: a {What(schedule)} {(schedule.HasCron ? "by" : "every")} {Every(schedule)}, "
         + (
-            schedule.HasPausedSince
-                ? $"paused until 'storage schedule resume {ShellWord.Quote(schedule.Name)}'"
-                : $"next at {schedule.NextRun}{OnItsClocks(schedule)}"
+            schedule.HasPausedSince ? $"paused until 'storage schedule resume {ShellWord.Quote(schedule.Name)}'"
+            : schedule.Running ? "and one is under way"
+            : $"next at {schedule.NextRun}{OnItsClocks(schedule)}"
         );
 
     private static Verb Create()
@@ -188,8 +188,8 @@ internal static class ScheduleCommands
         foreach (Schedule one in schedules)
         {
             string state =
-                one.State
-                + (one.HasError ? $": {one.Error}" : "")
+                ScheduleText.State(one)
+                + (one.HasError ? $"{(one.HasPausedSince ? "; last try" : "")}: {one.Error}" : "")
                 + (one.HasNotFrozen ? $"; not frozen: {one.NotFrozen}" : "");
             table.Row(
                 one.Name,
@@ -197,7 +197,7 @@ internal static class ScheduleCommands
                 Every(one),
                 ScheduleText.Keeps(one),
                 one.LastRun,
-                one.HasPausedSince ? "" : one.NextRun,
+                one.HasPausedSince || one.Running ? "" : one.NextRun,
                 one.MissedRuns,
                 state
             );

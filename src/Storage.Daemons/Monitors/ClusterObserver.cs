@@ -317,10 +317,10 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         daemon.UncountedBuckets = daemon.UncountedBuckets.With(names, Stopwatch.GetElapsedTime(0));
     }
 
-    // In a younger cluster no schedule can have been missed.
+    // In a younger cluster no job can have stalled for long, and no schedule can have been missed.
     private async Task PollJobsAsync(CancellationToken cancellation)
     {
-        bool looks = daemon.IsLeader && Map.Level >= FormatLevel.OperatorObjects && Age > s_scheduleGrace;
+        bool looks = daemon.IsLeader && Map.Level >= FormatLevel.OperatorObjects && Age > OverdueWork.LongestStall;
         OverdueWork[] found = looks
             ? await (await OpenDataAsync(cancellation)).FindOverdueAsync(s_scheduleGrace, cancellation)
             : [];

@@ -43,7 +43,7 @@ internal static class ScheduleButtons
         {
             var request = new RunScheduleRequest { Schedule = run.Subject };
             Schedule due = await run.CallAsync(all => all.Schedules.RunAsync(request, run.Caller, default));
-            return $"schedule {due.Name}: a {due.Kind} is due now";
+            return ScheduleText.AfterAsking(due);
         }),
         new("schedule rm", Privilege.Volumes, "!{schedule}", async run =>
         {

@@ -4,7 +4,7 @@ namespace Storage.Monitor.Status;
 
 /// <summary>What the leading monitor's process has read in the pools about jobs and schedules. Immutable.</summary>
 /// <param name="Missed">A sentence for each schedule that has missed a run.</param>
-/// <param name="Failed">A sentence for each job that has failed while nobody waited for it.</param>
+/// <param name="Failed">A sentence for each job that has failed, or keeps failing, while nobody waits for it.</param>
 public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<string> Failed)
 {
     /// <summary>Nothing is known to be wrong.</summary>
@@ -37,6 +37,16 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
             ? tries[0]
             : $"{tries[^1]} (other tries: {CauseText.Join(tries[..^1].Select(line => line.Split(' ')[1]))})";
 
+    private string RemedyOfLapses()
+    {
+        string volume =
+            Lapsed is [string only] && only.Split(' ') is ["volume", [.. var name, ':'], ..] ? name : "VOLUME";
+        string mend = Lapsed.All(line => line.Contains("because it is paused", StringComparison.Ordinal))
+            ? "resume the schedule"
+            : "mend the cause, or create the schedule again with --replace";
+        return $"{mend}; if the lapse is intended, run 'storage volume accept-lapse {volume}'";
+    }
+
     internal void Judge(List<HealthFinding> findings)
     {
         HealthReport.Add(
@@ -44,8 +54,7 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
             HealthCodes.ProtectionLapsed,
             "volumes have lost their protection",
             [.. Lapsed],
-            "mend the cause, or create the schedule again with --replace; if the lapse is intended, run 'storage "
-                + "volume accept-lapse VOLUME'"
+            RemedyOfLapses()
         );
         HealthReport.Add(
             findings,
@@ -65,9 +74,10 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
         HealthReport.Add(
             findings,
             HealthCodes.JobFailed,
-            "jobs have failed at gateways",
+            "jobs have failed at gateways, or keep failing",
             [.. Failed.GroupBy(HealthSubjects.Of, (_, tries) => Join([.. tries]))],
-            "repeat the request, or end this warning with 'storage job cancel JOB'; it ends by itself after a day"
+            "remove the cause; a job that keeps trying then goes on by itself, and for one that has ended you repeat "
+                + "the request. 'storage job cancel JOB' gives a job up and ends its warning"
         );
         HealthReport.Add(
             findings,

@@ -44,6 +44,10 @@ public sealed class StoreClient(
     /// <summary>Hears why a request keeps failing while it is repeated, at most every 15 seconds.</summary>
     public Action<string>? Notice { get; init; }
 
+    /// <summary>Hears each failure of a request that keeps failing and is repeated, and null for each successful
+    /// answer. It is called on any thread.</summary>
+    public Action<StoreException?>? Retrying { get; init; }
+
     /// <summary>Makes a pool of connections, which any number of clients may share.</summary>
     /// <param name="usesProxy">Whether to obey <c>HTTPS_PROXY</c>, <c>HTTP_PROXY</c> and <c>NO_PROXY</c>.</param>
     /// <param name="headers">The encoding of the headers of answers.</param>
@@ -177,6 +181,7 @@ public sealed class StoreClient(
 
         if (exchange.Message.IsSuccessStatusCode)
         {
+            Retrying?.Invoke(null);
             _isRegionKnown = true;
             if (!_isMinio && exchange.Message.Headers.Server.Any(server => server.Product?.Name == "MinIO"))
             {
@@ -243,6 +248,7 @@ public sealed class StoreClient(
 
     private void Tell(StoreException failure)
     {
+        Retrying?.Invoke(failure);
         long last = Interlocked.Read(ref _lastNotice);
         if (
             Notice is not null

@@ -193,7 +193,7 @@ internal sealed class BackupAccess
     public Task<T> WithBucketAsync<T>(RetryPolicy policy, Func<S3Bucket, Task<T>> work) =>
         BackupFailures.OffLoopAsync(async () =>
         {
-            using S3Bucket bucket = _target?.Open(policy, OperatorNotice, hidesStore: !TellsAll)
+            using S3Bucket bucket = _target?.Open(policy, OperatorNotice, hidesStore: !TellsAll, Caller.Retrying)
                 ?? S3Bucket.Open(_direct!.Place, _direct.Endpoint, _direct.CredentialsFile, Caller.Warn, _direct.CaPem);
             return await work(bucket);
         });

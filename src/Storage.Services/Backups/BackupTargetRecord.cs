@@ -206,7 +206,12 @@ internal sealed record BackupTargetRecord(
     /// <param name="policy">Time limits and attempts.</param>
     /// <param name="notice">Hears why requests are being repeated; or null.</param>
     /// <param name="hidesStore">Errors name the target, and neither its store nor its bucket.</param>
-    public S3Bucket Open(RetryPolicy policy, Action<string>? notice, bool hidesStore = false)
+    public S3Bucket Open(
+        RetryPolicy policy,
+        Action<string>? notice,
+        bool hidesStore = false,
+        Action<string?>? retrying = null
+    )
     {
         (string bucket, string prefix) = S3Bucket.SplitPlace(Url);
         var address = new BucketAddress(Endpoint.Length == 0 ? null : new Uri(Endpoint), bucket, Region)
@@ -216,6 +221,8 @@ internal sealed record BackupTargetRecord(
         return new S3Bucket(address, prefix, Keys, policy, notice)
         {
             Alias = hidesStore ? $"backup target {Name}" : null,
+            Inquiry = $"storage volume backup ls --target {Name}",
+            Retrying = retrying,
         };
     }
 

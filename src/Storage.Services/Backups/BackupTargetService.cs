@@ -11,6 +11,7 @@ namespace Storage.Services;
 public sealed class BackupTargetService(ServiceContext context)
 {
     private const int MostTargets = 100;
+    private static readonly TimeSpan s_keySearch = TimeSpan.FromSeconds(5);
 
     private readonly BackupTargetTable _table = new(context.Store);
 
@@ -44,6 +45,11 @@ public sealed class BackupTargetService(ServiceContext context)
         }
 
         await RenewCopiesAsync(caller, cancellation);
+        if (!target.IsReadOnly)
+        {
+            await AdviseAsync(target, caller, cancellation);
+        }
+
         return target.Describe(forOperator: true);
 
         async Task<BackupTargetTable.Entry?> FindReplaceableAsync()
@@ -140,6 +146,45 @@ public sealed class BackupTargetService(ServiceContext context)
 
         await RenewCopiesAsync(caller, cancellation);
         return new RemoveBackupTargetReply { Removed = removed };
+    }
+
+    // Both matter on the day on which the cluster is lost, when it is too late to learn of them.
+    private async Task AdviseAsync(BackupTargetRecord target, Caller caller, CancellationToken cancellation)
+    {
+        if (target.Passphrase is not null)
+        {
+            caller.Warn("the backups are encrypted: keep a copy of the passphrase outside this cluster");
+        }
+
+        var s3 = new S3Context(context);
+        if (context.Client.Map!.FindPool(s3.Options.IndexPool) is null)
+        {
+            return;
+        }
+
+        // Gateways have many names, and may stand behind a proxy. The keys tell whose store it is.
+        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        patience.CancelAfter(s_keySearch);
+        try
+        {
+            string? secret = await Task.Run(() =>
+                s3.Users.FindSecretAsync(target.Keys.AccessKey, patience.Token).AsTask()
+            );
+            if (secret == target.Keys.SecretKey)
+            {
+                caller.Warn(
+                    "these are the keys of an S3 user of this cluster. If the bucket lies here too, the backups are "
+                        + "lost together with the volumes: add a target in another store"
+                );
+            }
+        }
+        catch (Exception e)
+            when (e is OperationCanceledException or IOException or S3.Protocol.S3Exception
+                && !cancellation.IsCancellationRequested
+            )
+        {
+            // The target is stored, and an S3 that does not answer is not the store that has just been tried.
+        }
     }
 
     private async Task RenewCopiesAsync(Caller caller, CancellationToken cancellation)

@@ -2,6 +2,7 @@ using System.Runtime.ExceptionServices;
 using Google.Protobuf;
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Contracts.Records;
 using Storage.Messaging;
@@ -252,6 +253,10 @@ internal sealed class JobAttempt(
                     record.Job.ClearSecondsLeft();
                     record.Job.Error = isStopped ? null : error;
                     record.Failures = seen.Failures + (isStopped ? 0 : 1);
+                    if (!isStopped)
+                    {
+                        NoteStall(record);
+                    }
                 },
                 default
             );
@@ -278,6 +283,19 @@ internal sealed class JobAttempt(
             record => record.Job.Error = error,
             waiter is null && Alarms(JobStates.CodeOf(error)) && !VolumeNamespaces.IsOverQuota(failure)
         );
+    }
+
+    // Health reports only the jobs for which no command waits. The field came with the level of paused schedules.
+    private void NoteStall(JobRecord record)
+    {
+        if (waiter is null && context.Client.Map?.Level >= FormatLevel.PausedSchedules)
+        {
+            record.Stall ??= new JobStall
+            {
+                SinceUnixMilliseconds = context.Time.GetUtcNow().ToUnixTimeMilliseconds(),
+                Progress = record.Job.Progress,
+            };
+        }
     }
 
     // After a takeover, another command may hold the volume's lock for a while.
@@ -354,6 +372,10 @@ internal sealed class JobAttempt(
                                 record.Renewals++;
                                 record.IsCancelled |= _obstacle is not null;
                                 _progress.WriteTo(record.Job);
+                                if (_progress.WriteObstacleTo(record))
+                                {
+                                    NoteStall(record);
+                                }
                             },
                             default
                         );

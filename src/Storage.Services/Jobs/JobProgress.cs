@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Storage.Contracts;
+using Storage.Contracts.Records;
 
 namespace Storage.Services;
 
@@ -12,6 +13,8 @@ internal sealed class JobProgress(TimeProvider time)
 
     private readonly ConcurrentQueue<string> _warnings = new();
     private double _done = -1;
+    private string? _retried;
+    private bool _hasRetried;
     private (double Done, long Timestamp)? _sampleStart;
 
     /// <summary>A caller that reports here, and to whoever waits for the job.</summary>
@@ -29,7 +32,38 @@ internal sealed class JobProgress(TimeProvider time)
                 _ = _warnings.Count > MostWarnings && _warnings.TryDequeue(out _);
                 caller.Warn(text);
             },
+            Retrying = failure =>
+            {
+                string? before = Interlocked.Exchange(ref _retried, failure);
+                if (failure is not null && failure != before)
+                {
+                    caller.Warn($"trying again: {failure}");
+                }
+            },
         };
+
+    /// <summary>Shows in an unfinished job what its work is trying to get past, and ends that when it has; on the loop,
+    /// after <see cref="WriteTo"/>.</summary>
+    /// <returns>Whether a step keeps failing at the moment.</returns>
+    public bool WriteObstacleTo(JobRecord record)
+    {
+        // Each attempt repeats the first steps, so only more progress than before ends a stall.
+        if (record.Stall is { } stall && record.Job.Progress > stall.Progress)
+        {
+            (record.Stall, record.Job.Error) = (null, null);
+        }
+
+        if (Volatile.Read(ref _retried) is not { } failure)
+        {
+            record.Job.Error = _hasRetried ? null : record.Job.Error;
+            return false;
+        }
+
+        _hasRetried = true;
+        record.Job.Error = JobStates.ErrorOf(ErrorCode.Unavailable, failure);
+        record.Job.ClearSecondsLeft();
+        return true;
+    }
 
     /// <summary>Writes the progress, the estimate and the warnings into a job; on the loop.</summary>
     public void WriteTo(Job job)

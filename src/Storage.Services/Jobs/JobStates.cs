@@ -31,6 +31,11 @@ public static class JobStates
     public static Job ThrowUnlessSucceeded(this Job job) =>
         job.State == Succeeded ? job : throw new ServiceException(CodeOf(job.Error), job.Error.Message);
 
+    /// <summary>Says what an unfinished job is trying to get past; null if nothing is in its way, or it has ended.
+    /// </summary>
+    public static string? ObstacleOf(Job job) =>
+        job is { Done: false, Error: { } error } ? $"it keeps trying: {error.Message}" : null;
+
     internal static JobError ErrorOf(Exception failure) =>
         ErrorOf(ServiceException.CodeOf(failure), Failures.Describe(failure) ?? failure.Message);
 

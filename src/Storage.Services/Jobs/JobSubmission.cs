@@ -223,7 +223,7 @@ internal sealed class JobSubmission
                 ? true
                 : throw new ServiceException(
                     AsksTheSameAs(job) ? ErrorCode.InUse : ErrorCode.Exists,
-                    $"cannot {_kind.Name} {_draft.Job.Description}: the volume is being changed by job {job.Id}, which "
+                    $"cannot {_kind.Name} {_draft.Job.Description}: job {job.Id} ({job.Job.Kind}) came first, and "
                         + $"is {job.Job.State}; try again when that is done ('storage job watch {job.Id}')"
                 );
         }

@@ -153,11 +153,18 @@ internal sealed class ProtectionPlan
         }
 
         string lacks = record.Kind == Cover.OfMirror ? "is not mirrored" : $"gets no {record.Kind}s";
-        string? defect = ClaimOf(cover)?.Defect;
+        PlannedSchedule? claim = ClaimOf(cover);
+        string? defect = claim?.Defect;
         return new Lapse(cover, volume.Name, volume.Id, source => volume.Place != cover.Place
                 ? $"it {lacks}, because {source} was made for a former volume of this name"
-            : defect is not null ? $"it {lacks} from {source}, because {defect}"
+            : defect is not null ? $"it {lacks} from {source}, because {defect}{WayOut(source)}"
             : $"it {lacks}, because {source} has ended or no longer includes it");
+
+        // A reader who is not told the schedule's name must not find it in the command.
+        string WayOut(string source) =>
+            claim is { Stored.Record.Schedule.HasPausedSince: true } && source == $"schedule {claim.Name}"
+                ? $"; 'storage schedule resume {claim.Name}' ends that"
+                : "";
     }
 
     /// <summary>The words for a cover's schedule or mirror. A reader is not told of other tenants' names.</summary>

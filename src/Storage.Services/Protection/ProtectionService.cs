@@ -186,6 +186,10 @@ public sealed class ProtectionService(ServiceContext context)
             {
                 shown.Overdue.Add($"schedule {schedule.Name} is overdue");
             }
+            else if (schedule.Stored.Record is { Job.Length: > 0, Schedule.HasError: true })
+            {
+                shown.Overdue.Add($"the backup of schedule {schedule.Name} keeps failing");
+            }
         }
 
         if (plan.MirrorOf(volume.Name) is { } mirror)

@@ -22,7 +22,7 @@ internal sealed class ScheduleDefects(ClusterMap map, IEnumerable<BackupTargetTa
     {
         if (record.Schedule.HasPausedSince)
         {
-            return "it is paused; 'storage schedule resume SCHEDULE' ends that";
+            return "it is paused";
         }
 
         string creator = record.Schedule.Submitter;

@@ -7,17 +7,22 @@ namespace Storage.Services;
 /// <summary>What health reports of one pool's jobs and schedules. A monitor finds it out, so it needs no gateway.
 /// </summary>
 /// <param name="Missed">A sentence for each schedule that has missed a run, up to <see cref="Most"/>.</param>
-/// <param name="Failed">A sentence for each job that has failed at a gateway lately, up to <see cref="Most"/>.</param>
+/// <param name="Failed">A sentence for each job that has failed at a gateway lately, or keeps failing there, up to
+/// <see cref="Most"/> of each.</param>
 public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<string> Failed)
 {
     /// <summary>The most schedules, and the most jobs, that are read.</summary>
     public const int Most = 100;
 
+    /// <summary>A job is reported when it has been failing without progress for this long.</summary>
+    public static TimeSpan LongestStall { get; } = TimeSpan.FromMinutes(1);
+
     /// <summary>A sentence for each schedule in whose last run a freeze has failed, up to <see cref="Most"/>.</summary>
     public IReadOnlyList<string> NotFrozen { get; init; } = [];
 
-    /// <summary>Reads the beginnings of five lists, and the records that they name. Usable on any thread if the client
-    /// is. A pool whose records cannot be read is reported, so that it hides no other pool.</summary>
+    /// <summary>Reads the beginnings of five lists, the records that they name, and the unfinished jobs. Usable on any
+    /// thread if the client is. A pool whose records cannot be read is reported, so that it hides no other pool.
+    /// </summary>
     /// <param name="client">A client whose map has <see cref="FormatLevel.OperatorObjects"/>.</param>
     /// <param name="pool">The pool.</param>
     /// <param name="now">The time.</param>
@@ -53,7 +58,14 @@ public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<str
         List<StoredSchedule> missed = await schedules.ReadDueAsync(now - grace, Most, cancellation);
         missed.AddRange(await schedules.ReadFailingAsync(now, Most, cancellation));
         missed.AddRange(await schedules.ReadAheadAsync(now + grace, Most, cancellation));
-        List<StoredJob> failed = await new JobTable(client, pool.Id).ReadFailedAsync(now, Most, cancellation);
+        var jobs = new JobTable(client, pool.Id);
+        List<StoredJob> failed = await jobs.ReadFailedAsync(now, Most, cancellation);
+        long since = (now - LongestStall).ToUnixTimeMilliseconds();
+        failed.AddRange(
+            (await jobs.ReadActiveAsync(cancellation))
+                .Where(one => one.Job.Error is not null && one.Record.Stall?.SinceUnixMilliseconds <= since)
+                .Take(Most)
+        );
         return new OverdueWork(
             [
                 .. missed
@@ -62,7 +74,7 @@ public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<str
                     .Take(Most)
                     .Select(one => Explain(one.Describe(pool.Name, now, grace))),
             ],
-            [.. failed.Select(one => $"job {one.Id} ({one.Job.Kind} {one.Job.Description}): {one.Job.Error?.Message}")]
+            [.. failed.Select(one => Explain(one.Job))]
         )
         {
             NotFrozen =
@@ -74,8 +86,15 @@ public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<str
         };
     }
 
+    private static string Explain(Job job) =>
+        $"job {job.Id} ({job.Kind} {job.Description}): {JobStates.ObstacleOf(job) ?? job.Error?.Message}";
+
     private static string Explain(Schedule schedule) =>
         $"schedule {schedule.Name}"
         + (schedule.NextRun.Length > 0 ? $" (due at {schedule.NextRun}): " : ": ")
-        + (schedule.HasError ? schedule.Error : "no gateway has completed the run");
+        + (
+            schedule.HasError ? schedule.Error
+            : schedule is { Running: true, HasLastJob: true } ? $"job {schedule.LastJob} has not ended"
+            : "no gateway has completed the run"
+        );
 }

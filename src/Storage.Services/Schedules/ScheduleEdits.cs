@@ -110,14 +110,13 @@ internal static class ScheduleEdits
         ForgetTries(record);
     }
 
-    /// <summary>Makes a run due. One that fails is tried again at once.</summary>
-    /// <returns>False, and changes nothing, if a run is under way.</returns>
-    public static bool TryAskForRun(ScheduleRecord record, long now)
+    /// <summary>Makes a run due, unless one is under way. One that fails is tried again at once.</summary>
+    public static void AskForRun(ScheduleRecord record, long now)
     {
         bool rests = record is { Schedule.HasPausedSince: true, RegularDue: 0 };
-        if (record.Job.Length > 0 || (record is { Owner: not 0, Tries: 0 } && record.Due <= now && !rests))
+        if (StoredSchedule.IsRunning(record, now))
         {
-            return false;
+            return;
         }
 
         // A snapshot is named by the second of its due time, and has all that was written before that.
@@ -132,7 +131,6 @@ internal static class ScheduleEdits
         }
 
         record.ActAt = Math.Min(record.ActAt, Math.Max(record.Due, now));
-        return true;
     }
 
     private static void ForgetTries(ScheduleRecord record)

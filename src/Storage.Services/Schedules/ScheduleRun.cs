@@ -64,6 +64,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         var table = new ScheduleTable(Context.Client, pool.Id);
         await JobLease.FenceAsync(Context, _record.Owner, cancellation);
         Claim();
+        ulong owner = _record.Owner;
         var claim = new ScheduleClaim(Context, table, seen);
         if (!await claim.TryReplaceAsync(_record.Clone(), cancellation))
         {
@@ -93,8 +94,35 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         }
 
         Record(outcome);
-        return await claim.TryReplaceAsync(outcome == Outcome.Ended ? null : _record, cancellation)
-            && outcome == Outcome.Done;
+        if (await claim.TryReplaceAsync(outcome == Outcome.Ended ? null : _record, cancellation))
+        {
+            return outcome == Outcome.Done;
+        }
+
+        await HandJobOnAsync(table, owner, cancellation);
+        return false;
+    }
+
+    // A user has changed the schedule during this try, for example paused it. If the run is still the same, the
+    // schedule must know of the job that has begun, or it would neither show its backup nor count it as its own.
+    private async Task HandJobOnAsync(ScheduleTable table, ulong owner, CancellationToken cancellation)
+    {
+        while (
+            _record.Job.Length > 0
+            && await table.ReadAsync(seen.Key, cancellation) is { Record: { Job: "" } now } there
+            && (now.Owner, now.Tag, now.Due) == (owner, _record.Tag, _record.Due)
+        )
+        {
+            StoredSchedule told = there.With(next =>
+            {
+                (next.Job, next.Schedule.LastJob, next.Owner) = (_record.Job, _record.Job, _record.Owner);
+                next.ActAt = Math.Min(next.ActAt, _record.ActAt);
+            });
+            if (await table.TryReplaceAsync(there, told, cancellation))
+            {
+                return;
+            }
+        }
     }
 
     private void Claim()

@@ -175,7 +175,17 @@ public sealed class ScheduleService(ClusterServices services)
             throw Invalid("say what is to be changed, for example with --every 6h or --keep-daily 14");
         }
 
-        return await ChangeAsync(request.Schedule, caller, request.Paused, EditAsync, cancellation);
+        Schedule changed = await ChangeAsync(request.Schedule, caller, request.Paused, EditAsync, cancellation);
+        if (request.Paused)
+        {
+            caller.Warn(
+                $"during the pause, health warns of the volumes that get {changed.Kind}s from no other schedule. If "
+                    + "the pause is to last, end that with 'storage volume accept-lapse "
+                    + $"{(changed.Volume.Length > 0 ? changed.Volume : "VOLUME")}'"
+            );
+        }
+
+        return changed;
 
         async Task EditAsync(ScheduleRecord next, StoredSchedule there, PoolInfo pool)
         {
@@ -208,10 +218,7 @@ public sealed class ScheduleService(ClusterServices services)
                 throw new ServiceException(ErrorCode.Conflict, Describe(there, pool).Error);
             }
 
-            if (!ScheduleEdits.TryAskForRun(next, now.ToUnixTimeMilliseconds()))
-            {
-                caller.Warn($"a run of schedule {there.NameIn(pool.Name)} is under way, so no other was added");
-            }
+            ScheduleEdits.AskForRun(next, now.ToUnixTimeMilliseconds());
         }
     }
 
@@ -236,7 +243,9 @@ public sealed class ScheduleService(ClusterServices services)
             var table = new ScheduleTable(Context.Client, pool.Id);
             if (there is null || await table.TryReplaceAsync(there, null, cancellation, isMeantToEnd: true))
             {
-                return there is null && mustExist ? throw Missing(request.Schedule) : new RemoveScheduleReply();
+                return there is null && mustExist
+                    ? throw await SuggestAsync(request.Schedule, caller, cancellation)
+                    : new RemoveScheduleReply();
             }
         }
     }
@@ -260,6 +269,22 @@ public sealed class ScheduleService(ClusterServices services)
 
     private static bool HaveSameTimes(ScheduleRecord one, ScheduleRecord other) =>
         ScheduleTiming.AreSame(one.Schedule, other.Schedule);
+
+    // A schedule is created by its short name beside its volume, and a short name means the default pool afterwards.
+    private async Task<ServiceException> SuggestAsync(string name, Caller caller, CancellationToken cancellation)
+    {
+        string ending = "/" + VolumeName.Parse(name).ShortName;
+        string[] namesakes =
+        [
+            .. (await ListAsync(new() { PageSize = Pages.Largest }, caller, cancellation))
+                .Schedules.Select(one => one.Name)
+                .Where(one => one.EndsWith(ending, StringComparison.Ordinal))
+                .Take(3),
+        ];
+        return namesakes.Length == 0
+            ? Missing(name)
+            : new(ErrorCode.NotFound, $"no schedule {name}; did you mean {string.Join(" or ", namesakes)}?");
+    }
 
     // The owner stays, so that the next run fences a gateway that still acts by the old rules.
     private void Inherit(ScheduleRecord next, StoredSchedule there, bool isRestored)
@@ -337,7 +362,12 @@ public sealed class ScheduleService(ClusterServices services)
         while (true)
         {
             (PoolInfo pool, StoredSchedule? there) = await FindAsync(name, caller, Access.All, cancellation);
-            await RequireOwnerAsync(there ?? throw Missing(name), pool, caller, cancellation);
+            if (there is null)
+            {
+                throw await SuggestAsync(name, caller, cancellation);
+            }
+
+            await RequireOwnerAsync(there, pool, caller, cancellation);
             if (there.IsDamaged)
             {
                 throw new ServiceException(ErrorCode.Refused, $"schedule {name}: {Describe(there, pool).Error}");

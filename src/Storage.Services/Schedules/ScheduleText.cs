@@ -15,6 +15,21 @@ public static class ScheduleText
             long seconds => $"{seconds}s",
         };
 
+    /// <summary>Says what has come of asking for a run, given the reply.</summary>
+    public static string AfterAsking(Schedule schedule) =>
+        $"schedule {schedule.Name}: a {schedule.Kind} is "
+        + (schedule.Running ? "under way, so no other was added" : "due now");
+
+    /// <summary>The state for a reader, in which <c>running</c> stands for an active schedule with a run under way.
+    /// </summary>
+    public static string State(Schedule schedule) =>
+        schedule switch
+        {
+            { Running: true, State: "active" } => "running",
+            { Running: true, State: "paused" } => "paused, running",
+            _ => schedule.State,
+        };
+
     /// <summary>Which snapshots or backups stay, such as <c>24 last, 7 daily</c>, or <c>all</c>.</summary>
     public static string Keeps(Schedule schedule)
     {

@@ -69,6 +69,11 @@ internal static class ScheduledBackups
         }
 
         (record.Schedule.LastJob, record.Job) = (job.Id, job.Done ? "" : job.Id);
+        if (JobStates.ObstacleOf(job) is { } obstacle)
+        {
+            record.Schedule.Error = $"job {job.Id}: {obstacle}";
+        }
+
         record.FailedRounds += record.HasAllIn && job.State == JobStates.Failed ? 1 : 0;
         return !job.Done ? null
             : job.State == JobStates.Cancelled ? job

@@ -27,6 +27,15 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
     /// <summary>A user has paused it, and has asked for no run since.</summary>
     public bool Rests => Record is { Schedule.HasPausedSince: true, RegularDue: 0 };
 
+    /// <summary>Whether its backup job has begun, or a gateway is making the first try at a run, at a time in
+    /// milliseconds since 1970.</summary>
+    public static bool IsRunning(ScheduleRecord record, long now) =>
+        record.Job.Length > 0
+        || (
+            record is { Owner: not 0, Tries: 0 } and not { Schedule.HasPausedSince: true, RegularDue: 0 }
+            && record.Due <= now
+        );
+
     public static string KeyOf(VolumeName name) => $"{name.Namespace}/{name.ShortName}";
 
     /// <summary>The group of a schedule that has no volume. For a whole pool it is an empty name, and for a namespace
@@ -105,10 +114,31 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
             || Record.ActAt < (now - grace).ToUnixTimeMilliseconds()
             || (Record.MissedFrom != 0 && Record.MissedFrom < now.ToUnixTimeMilliseconds());
         shown.NextRun = Times.Text(Record.Due);
+        shown.Running = IsRunning(Record, now.ToUnixTimeMilliseconds());
+        shown.MissedRuns += CountOverrun(now.ToUnixTimeMilliseconds());
         shown.State =
             isMissed && !Rests ? "missed"
             : Record.IsPaused || shown.HasPausedSince ? "paused"
             : "active";
         return shown;
+    }
+
+    // The record counts the due times that a long run has cost only when that run has ended.
+    private long CountOverrun(long now)
+    {
+        if (Record.Schedule.HasPausedSince || Record is { Job: "", Sweep: null })
+        {
+            return 0;
+        }
+
+        try
+        {
+            var timing = new ScheduleTiming(Record.Schedule);
+            return timing.CatchUp(Record.RegularDue != 0 ? Record.RegularDue : timing.After(Record.Due), now).Passed;
+        }
+        catch (ServiceException)
+        {
+            return 0; // This machine lacks the time zone, and shows the stored count.
+        }
     }
 }
