@@ -277,6 +277,10 @@ public static class FormatLevel
     /// would leave both stale.</summary>
     public const byte NodeRecords = NamedLosses;
 
+    /// <summary>Gateways serve all shares on one port, and introduce its clients to each other in a way that older
+    /// gateways do not know.</summary>
+    public const byte CommonSharePort = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

@@ -117,6 +117,7 @@ public sealed class ClusterSimulationTests
     [InlineData("loops", 20)]
     [InlineData("target-loops", 6)]
     [InlineData("share-loops", 4)]
+    [InlineData("common-port", 6)]
     [InlineData("sites", 4)]
     [InlineData("mirrors", 2)]
     [InlineData("s3", 8)]

@@ -425,6 +425,15 @@ public static class KnownSettings
             "Without it, the machine's authorities count."
         );
 
+    public static Setting<int> SharePort { get; } =
+        Declare(
+            "share_port",
+            Count(0, ushort.MaxValue, ""),
+            "2049",
+            "the port at which each block gateway serves all shares by their names; 0 for none",
+            "Clients of NFS use this port unless they are told another."
+        );
+
     public static Setting<int> ShareFirstPort { get; } =
         Declare(
             "share_first_port",
@@ -448,8 +457,8 @@ public static class KnownSettings
             "share_lease",
             Seconds(5, 300),
             "30",
-            "a silent NFS 4 client keeps its locks for so long; after a failover it has 1.5 times that to reclaim them",
-            "A client survives a short break of the network, and the locks of a dead one are soon free."
+            "a silent NFS 4 client keeps wanted locks for so long; after a failover it has 1.5 times that to reclaim",
+            "The locks of a dead client are soon free, and a client keeps for a day what nobody else wants."
         );
 
     public static Setting<double> MaxMisplacedRatio { get; } =

@@ -59,6 +59,15 @@ public sealed record ShareRecord(Guid Volume, int Port, IReadOnlyList<ShareRule>
     public static ShareRecord? FindStored(ClusterMap map, Guid volume) =>
         Decode(volume, map.Configuration.GetValueOrDefault(KeyOf(volume)));
 
+    /// <summary>The port at which gateways serve all shares by their names; null if they do not. Older gateways could
+    /// not serve its clients, and a share that has the port for itself keeps it.</summary>
+    public static int? CommonPortOf(ClusterMap map) =>
+        map.Level >= FormatLevel.CommonSharePort
+        && KnownSettings.SharePort.In(map) is > 0 and var port
+        && !StoredIn(map).Any(share => share.Port == port)
+            ? port
+            : null;
+
     /// <summary>Reads a setting of the map; null if it holds no share's record.</summary>
     public static ShareRecord? OfSetting(string key, string? value) =>
         IsKey(key) && Guid.TryParse(key.AsSpan(Section.Length), out Guid volume) ? Decode(volume, value) : null;

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Hosting;
@@ -42,6 +43,7 @@ internal sealed class ShareKeeper
                 Machine = context.Label.Host,
                 ConnectionFailed = (host, problem) =>
                     context.WarnOfConnection($"NFS connection from {host}: {problem}"),
+                Log = text => context.Log.LogInformation("{Text}", text),
                 ProtocolViolated = dropped.Add,
                 Refused = (host, why) => context.Audit.AddRefusedLogin("nfs", "", host, why),
             }

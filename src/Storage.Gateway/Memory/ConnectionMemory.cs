@@ -34,15 +34,11 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
 
     /// <summary>Lets its loans count against the limits of a volume and of that volume's tenant. To be called once,
     /// before it borrows.</summary>
-    public void ChargeTo(VolumeInfo volume)
-    {
-        if (!IsClosed)
-        {
-            using RequestMemory.Guard guard = _shared.Enter();
-            Invariant.Holds(_lent + _ready + _wanted == 0);
-            (_budget, _leaveBudget) = _shared.Join(volume);
-        }
-    }
+    public void ChargeTo(VolumeInfo volume) => ChargeTo(() => _shared.Join(volume));
+
+    /// <summary>The same for a connection that serves several volumes. All that name the same purpose count as one
+    /// tenant.</summary>
+    public void ChargeTo(string purpose) => ChargeTo(() => _shared.Join(purpose));
 
     /// <summary>The connection has moved to another loop of its gateway, before it has borrowed anything.</summary>
     /// <param name="memory">That loop's instance.</param>
@@ -148,6 +144,16 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
     {
         (_ready, _wanted, WaitsAt) = (_wanted, 0, null);
         _shared.Resume(resume);
+    }
+
+    private void ChargeTo(Func<(MemoryBudget, Action)> join)
+    {
+        if (!IsClosed)
+        {
+            using RequestMemory.Guard guard = _shared.Enter();
+            Invariant.Holds(_lent + _ready + _wanted == 0);
+            (_budget, _leaveBudget) = join();
+        }
     }
 
     private void ReturnReady()

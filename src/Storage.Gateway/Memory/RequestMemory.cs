@@ -108,6 +108,10 @@ public sealed class RequestMemory(long limit, IdleWatch? idle = null)
         }
     }
 
+    /// <summary>Counts a connection in a budget that is as large as a tenant's.</summary>
+    internal (MemoryBudget Budget, Action Leave) Join(string purpose) =>
+        (Join(purpose, limit / 2, _whole), () => Leave(purpose));
+
     private MemoryBudget Join(string key, long bytes, MemoryBudget parent)
     {
         if (!_shares.TryGetValue(key, out MemoryBudget? share))

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text;
 using Storage.Cluster;
 using Storage.Reactor.Sockets;
@@ -8,7 +9,8 @@ namespace Storage.Gateway;
 /// What a relay says about the NFS client whose bytes it carries. The gateway believes it as far as the relay's own
 /// identity may use the share, because that identity could as well read or write the share's volume.
 /// <code>
-/// the share's UUID (16 bytes, big-endian), flags u8 (1: read-only, 2: root is root), hops u8, the host in ASCII
+/// the share's UUID (16 bytes, big-endian), flags u8, hops u8, the host in ASCII
+/// flags: 1 read-only, 2 root is root, 4 of a front
 /// </code>
 /// </summary>
 /// <param name="Share">The UUID of the share's volume.</param>
@@ -22,10 +24,23 @@ public sealed record RelayRequest(Guid Share, string Host, bool IsReadOnly, bool
     /// <summary>The gateways that have relayed the client so far.</summary>
     public int Hops { get; init; }
 
+    /// <summary>The client uses the port that all shares have in common, whose front keeps its sessions.</summary>
+    public bool IsOfFront { get; init; }
+
+    /// <summary>What a share's rules allow a client; null if the share is not served, or does not admit it.</summary>
+    /// <param name="map">The newest map.</param>
+    /// <param name="share">The share's UUID.</param>
+    /// <param name="address">The client's address.</param>
+    /// <param name="host">See <see cref="Host"/>.</param>
+    public static RelayRequest? ByRules(ClusterMap map, Guid share, IPAddress address, string host) =>
+        ShareRecord.Find(map, share)?.RuleFor(address) is { } rule
+            ? new(share, host, rule.IsReadOnly, rule.AllowsRoot)
+            : null;
+
     /// <summary>Reads what <see cref="Encode"/> wrote; null for anything else.</summary>
     public static RelayRequest? TryDecode(ReadOnlySpan<byte> bytes) =>
         bytes.Length is > FixedBytes and <= FixedBytes + byte.MaxValue
-        && bytes[16] <= 3
+        && bytes[16] <= 7
         && !bytes[FixedBytes..].ContainsAnyExceptInRange((byte)' ', (byte)'~')
             ? new(
                 new Guid(bytes[..16], bigEndian: true),
@@ -35,6 +50,7 @@ public sealed record RelayRequest(Guid Share, string Host, bool IsReadOnly, bool
             )
             {
                 Hops = bytes[17],
+                IsOfFront = (bytes[16] & 4) != 0,
             }
             : null;
 
@@ -42,7 +58,7 @@ public sealed record RelayRequest(Guid Share, string Host, bool IsReadOnly, bool
     public byte[] Encode() =>
         [
             .. Share.ToByteArray(bigEndian: true),
-            (byte)((IsReadOnly ? 1 : 0) | (AllowsRoot ? 2 : 0)),
+            (byte)((IsReadOnly ? 1 : 0) | (AllowsRoot ? 2 : 0) | (IsOfFront ? 4 : 0)),
             (byte)Hops,
             .. Encoding.ASCII.GetBytes(Host),
         ];

@@ -9,7 +9,7 @@ namespace Storage.Local;
 /// <summary>
 /// Ports and names of a local cluster, from one base: monitors' messages at +0 to +4, iSCSI at +5, NVMe/TCP at +6 and
 /// its discovery at +7, S3 at +8, NBD at +9, monitors' admin API at +10 to +14, OSDs at +20 to +59. Each further block
-/// gateway has five ports from +60 on, in the order of +5 to +9. Shares get +75 to +98.
+/// gateway has five ports from +60 on, in the order of +5 to +9. Shares get +75 to +98, and have +99 in common.
 /// </summary>
 internal static class LocalLayout
 {
@@ -19,6 +19,7 @@ internal static class LocalLayout
 
     public const int FirstShareOffset = 75;
     public const int LastShareOffset = 98;
+    public const int CommonShareOffset = 99;
 
     private const int PortsPerGateway = PortLayout.NbdOffset - PortLayout.IscsiOffset + 1;
 

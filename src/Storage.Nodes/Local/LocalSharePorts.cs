@@ -10,7 +10,7 @@ namespace Storage.Local;
 /// machine.</summary>
 internal static class LocalSharePorts
 {
-    /// <summary>Sets each end of the range that neither an operator nor an earlier start has set.</summary>
+    /// <summary>Sets each end of the range, and the common port, that neither an operator nor an earlier start has set.</summary>
     /// <returns>Why it was not set; null if all is well.</returns>
     public static async Task<string?> TrySetAsync(
         ClusterFile cluster,
@@ -23,6 +23,7 @@ internal static class LocalSharePorts
         [
             (KnownSettings.ShareFirstPort.Name, portBase + LocalLayout.FirstShareOffset),
             (KnownSettings.ShareLastPort.Name, portBase + LocalLayout.LastShareOffset),
+            (KnownSettings.SharePort.Name, portBase + LocalLayout.CommonShareOffset),
         ];
         try
         {

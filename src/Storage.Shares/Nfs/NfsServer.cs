@@ -9,14 +9,12 @@ namespace Storage.Nfs;
 /// connections. It serves NFS 3 with MOUNT (RFC 1813), NFS 4.1 (RFC 8881), and NFS 4.2 (RFC 7862, RFC 8276). Used on
 /// the share's loop.
 /// </summary>
-public sealed class NfsServer : IDisposable
+public sealed class NfsServer : IRpcPrograms, IDisposable
 {
-    private const uint RpcVersion = 2;
-    private const int LongestCredential = 400;
-
     private readonly ExportedFiles _files;
     private readonly Nfs3Service _three;
     private readonly Nfs4Service _four;
+    private readonly IntroductionService _introductions;
     private readonly RecentChanges _recent;
     private readonly StateAccount _account;
 
@@ -25,19 +23,11 @@ public sealed class NfsServer : IDisposable
         (_files, _four, _account) = (files, four, account);
         _recent = new RecentChanges(account, files.Live.Receipts);
         _three = new Nfs3Service(files, _recent);
+        _introductions = new IntroductionService(four.State);
         account.Measure = () => files.SnapshotBytes + _recent.Bytes + files.Live.Receipts.Bytes + four.State.Bytes;
     }
 
-    private enum Acceptance
-    {
-        Success = 0,
-        ProgramUnavailable = 1,
-        ProgramMismatch = 2,
-        ProcedureUnavailable = 3,
-        GarbageArguments = 4,
-    }
-
-    /// <summary>The clients of NFS 4 that have a lease.</summary>
+    /// <summary>The clients of NFS 4 that have a lease, or keep files open beyond its end.</summary>
     public int Clients => _four.State.Clients.Count;
 
     /// <summary>Whether clients of an earlier server may still come back for their opens and locks.</summary>
@@ -47,8 +37,8 @@ public sealed class NfsServer : IDisposable
     /// <param name="files">The share, mounted for writing. The caller disposes of it.</param>
     /// <param name="host">The gateway.</param>
     /// <param name="options">Those with which the share was mounted.</param>
-    /// <param name="lease">For how long a silent client keeps its opens and locks. Grace lasts half as long
-    /// again.</param>
+    /// <param name="lease">For how long a silent client keeps its opens and locks although others want them. Grace
+    /// lasts half as long again.</param>
     /// <param name="memory">The gateway's memory for what clients hold.</param>
     /// <exception cref="ShareDamagedException">The recorded clients cannot be read.</exception>
     /// <exception cref="ShareStoppedException">The file system has stopped.</exception>
@@ -63,8 +53,8 @@ public sealed class NfsServer : IDisposable
         await files.Receipts.LoadAsync();
         var account = new StateAccount(memory);
         var exported = new ExportedFiles(files, host, options, account);
-        var state = new Nfs4State(exported, await files.Clients.ListAsync(), options, lease, account);
-        return new NfsServer(exported, new Nfs4Service(exported, state), account);
+        var state = new Nfs4State(exported, await files.Clients.ListAsync(), options, lease, account, host.Log);
+        return new NfsServer(exported, new Nfs4Service(exported, state, host), account);
     }
 
     /// <summary>Notes that a connection begins to carry calls.</summary>
@@ -79,57 +69,8 @@ public sealed class NfsServer : IDisposable
     /// <exception cref="MalformedDataException">The record is no call. Its connection should end.</exception>
     /// <exception cref="ShareStoppedException">The outcome is unknown. Its connection must end without a reply, so that
     /// the client sends the call again.</exception>
-    public async ValueTask HandleAsync(BufferSegment record, NfsConnection connection, XdrWriter reply)
-    {
-        const int Reply = 1;
-        const int Denied = 1;
-        var arguments = new XdrReader(record);
-        uint id = arguments.ReadUInt32();
-        arguments.ReadAtMost(0);
-        reply.Write(id).Write(Reply);
-        if (arguments.ReadUInt32() != RpcVersion)
-        {
-            reply.Write(Denied).Write(0).Write(RpcVersion).Write(RpcVersion);
-            return;
-        }
-
-        (uint program, uint version, uint procedure) = (
-            arguments.ReadUInt32(),
-            arguments.ReadUInt32(),
-            arguments.ReadUInt32()
-        );
-        if (ReadCaller(arguments) is not { } caller)
-        {
-            const int AuthenticationError = 1;
-            const int RejectedCredential = 2;
-            reply.Write(Denied).Write(AuthenticationError).Write(RejectedCredential);
-            return;
-        }
-
-        XdrMark status = reply.Write(0).Write(0).Write(0).Mark; // accepted, and an empty verifier
-        reply.Write((int)Acceptance.Success);
-        var call = new RpcCall(
-            id,
-            procedure,
-            connection,
-            connection.Grant.AllowsRoot ? caller : caller.WithoutRoot(),
-            arguments,
-            reply
-        );
-        Acceptance acceptance;
-        try
-        {
-            acceptance = await DispatchAsync(program, version, call);
-        }
-        catch (MalformedDataException)
-        {
-            acceptance = Acceptance.GarbageArguments;
-            reply.Rewind(status);
-            reply.Write(0);
-        }
-
-        reply.Patch(status, (uint)acceptance);
-    }
+    public ValueTask HandleAsync(BufferSegment record, NfsConnection connection, XdrWriter reply) =>
+        RpcExchange.AnswerAsync(this, record, connection, reply);
 
     /// <summary>Lets leases and the grace period run. To be called a few times a second while the share is owned.
     /// </summary>
@@ -149,57 +90,24 @@ public sealed class NfsServer : IDisposable
         _account.Dispose();
     }
 
-    // Null for a flavor other than AUTH_NONE and AUTH_SYS.
-    private static FileCaller? ReadCaller(XdrReader from)
-    {
-        const int MostGroups = 16;
-        (uint flavor, BufferSegment body) = (from.ReadUInt32(), from.ReadOpaque(LongestCredential));
-        from.ReadUInt32();
-        from.ReadOpaque(LongestCredential);
-        if (flavor != 1)
-        {
-            return flavor == 0 ? FileCaller.Nobody : null;
-        }
-
-        var credential = new XdrReader(body);
-        credential.ReadUInt32();
-        credential.ReadOpaque(byte.MaxValue);
-        (uint user, uint group, int count) = (
-            credential.ReadUInt32(),
-            credential.ReadUInt32(),
-            credential.ReadAtMost(MostGroups)
-        );
-        uint[] groups = count == 0 ? [] : new uint[count];
-        for (int i = 0; i < count; i++)
-        {
-            groups[i] = credential.ReadUInt32();
-        }
-
-        return new FileCaller(user, group, groups);
-    }
-
-    private async ValueTask<Acceptance> DispatchAsync(uint program, uint version, RpcCall call)
+    async ValueTask<RpcAcceptance> IRpcPrograms.DispatchAsync(uint program, uint version, RpcCall call)
     {
         switch (program, version, call.Procedure)
         {
-            case (RpcLimits.NfsProgram, 3 or 4, 0) or (RpcLimits.MountProgram, 3, 0):
-                return Acceptance.Success;
             case (RpcLimits.NfsProgram, 4, 1):
                 await _four.RunAsync(call);
-                return Acceptance.Success;
-            case (RpcLimits.NfsProgram, 3, <= (uint)Nfs3Procedure.Commit):
+                return RpcAcceptance.Success;
+            case (RpcLimits.NfsProgram, 3, > 0 and <= (uint)Nfs3Procedure.Commit):
                 await _three.RunAsync(call);
-                return Acceptance.Success;
-            case (RpcLimits.MountProgram, 3, <= MountService.LastProcedure):
+                return RpcAcceptance.Success;
+            case (RpcLimits.MountProgram, 3, > 0 and <= MountService.LastProcedure):
                 await MountService.RunAsync(_files, call);
-                return Acceptance.Success;
-            case (RpcLimits.NfsProgram, 3 or 4, _) or (RpcLimits.MountProgram, 3, _):
-                return Acceptance.ProcedureUnavailable;
-            case (RpcLimits.NfsProgram or RpcLimits.MountProgram, _, _):
-                call.Reply.Write(3).Write(program == RpcLimits.NfsProgram ? 4 : 3);
-                return Acceptance.ProgramMismatch;
+                return RpcAcceptance.Success;
+            case (ClientIntroduction.Program, 1, 1) when call.Grant.BehindFront is not null:
+                await _introductions.RunAsync(call);
+                return RpcAcceptance.Success;
             default:
-                return Acceptance.ProgramUnavailable;
+                return RpcExchange.AnswerOther(program, version, call);
         }
     }
 }

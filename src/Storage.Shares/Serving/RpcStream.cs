@@ -8,6 +8,26 @@ using Storage.Wire;
 
 namespace Storage.Shares;
 
+/// <summary>Answers the calls of an <see cref="RpcStream"/>: one share's server, or the front of all.</summary>
+internal interface ICallServer
+{
+    /// <summary>What it serves, for messages.</summary>
+    string Name { get; }
+
+    /// <summary>Requests wait before a volume's limits.</summary>
+    bool IsHoldingBack { get; }
+
+    /// <summary>The connections whose next call waits for the gateway's memory, with their renewals behind
+    /// it.</summary>
+    int StarvedConnections { get; set; }
+
+    /// <inheritdoc cref="NfsServer.HandleAsync"/>
+    ValueTask HandleAsync(BufferSegment record, NfsConnection connection, XdrWriter reply);
+
+    /// <summary>Says against which limit a connection's memory counts.</summary>
+    void Charge(ConnectionMemory memory);
+}
+
 /// <summary>Cuts a connection's bytes into calls (RFC 5531, section 11), runs them side by side, and sends their
 /// replies. A call is read only when the gateway's memory has room for it and for its reply.</summary>
 internal sealed class RpcStream
@@ -19,7 +39,7 @@ internal sealed class RpcStream
     private const int LongestPeeked = 16 << 10;
 
     private readonly IByteStream _stream;
-    private readonly ShareTenure _tenure;
+    private readonly ICallServer _server;
     private readonly NfsConnection _connection;
     private readonly ShareLoop _owner;
     private readonly ConnectionMemory _memory;
@@ -32,17 +52,22 @@ internal sealed class RpcStream
     private bool _isStarved;
     private bool _hasSpokenRpc;
 
-    public RpcStream(IByteStream stream, ShareTenure tenure, ShareGrant grant, ShareLoop owner)
+    public RpcStream(IByteStream stream, ICallServer server, NfsConnection connection, ShareLoop owner)
     {
-        (_stream, _tenure, _connection, _owner) = (stream, tenure, tenure.Server.Connect(grant), owner);
+        (_stream, _server, _connection, _owner) = (stream, server, connection, owner);
         _memory = new ConnectionMemory(owner.Core.Memory, own: 256 << 10, most: 32 << 20, Resume);
-        _memory.ChargeTo(tenure.Info);
+        server.Charge(_memory);
     }
 
     /// <summary>The client has begun a call, or has replies to take.</summary>
     public bool WaitsForClient => _record.Buffer is not null || _stream.QueuedBytes > 0;
 
     public bool HoldsUpOthers => _memory.HoldsUpOthers;
+
+    /// <summary>Whether bytes begin with the mark of a call that needs more memory than a connection has for
+    /// itself.</summary>
+    public static bool BeginsLongCall(ReadOnlySpan<byte> data) =>
+        data.Length >= MarkBytes && (BinaryPrimitives.ReadUInt32BigEndian(data) ^ 0x8000_0000) > LongestPeeked;
 
     /// <summary>Takes the next fragment, and returns the bytes that it has consumed.</summary>
     public int OnReceived(BufferSegment data)
@@ -111,6 +136,7 @@ internal sealed class RpcStream
     public void OnClosed()
     {
         _isClosed = true;
+        _connection.OnClosed();
         SetStarved(false);
         _memory.Give(_queuedCost + (_record.Buffer is null ? 0 : _recordCost));
         _record.Buffer?.Release();
@@ -134,7 +160,7 @@ internal sealed class RpcStream
 
     private bool TryTake(int cost)
     {
-        bool isHeldBack = _calls > 0 && _memory.Held > RequestMemory.MostHeldBack && _tenure.IsHoldingBack;
+        bool isHeldBack = _calls > 0 && _memory.Held > RequestMemory.MostHeldBack && _server.IsHoldingBack;
         bool mayTake = _calls < MostCalls && !_stream.IsCongested && !isHeldBack;
         bool hasRoom = mayTake && _memory.TryTake(cost);
         SetStarved(mayTake && !hasRoom && _calls == 0);
@@ -148,7 +174,7 @@ internal sealed class RpcStream
 
     private void SetStarved(bool isStarved)
     {
-        _tenure.StarvedConnections += (isStarved ? 1 : 0) - (_isStarved ? 1 : 0);
+        _server.StarvedConnections += (isStarved ? 1 : 0) - (_isStarved ? 1 : 0);
         _isStarved = isStarved;
     }
 
@@ -169,7 +195,7 @@ internal sealed class RpcStream
         _owner.Calls++;
         try
         {
-            await _tenure.HandleAsync(record, _connection, reply);
+            await _server.HandleAsync(record, _connection, reply);
             _hasSpokenRpc = true;
             if (!_isClosed)
             {
@@ -201,7 +227,7 @@ internal sealed class RpcStream
         if (_hasSpokenRpc && !_isClosed)
         {
             string host = _connection.Grant.Host.Split(' ')[0]; // on loopback, a number of its gateway follows
-            _owner.Options.ProtocolViolated(new("NFS", $"of {_tenure.Info.Name} at {host}", problem));
+            _owner.Options.ProtocolViolated(new("NFS", $"of {_server.Name} at {host}", problem));
         }
 
         _owner.Options.ConnectionFailed(_connection.Grant.Host, problem);

@@ -20,8 +20,6 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
     // A node's relay may reach any gateway, whose news of the owner may be one failover old.
     private const int MostHops = 2;
 
-    private static readonly TimeSpan s_betweenDials = TimeSpan.FromMilliseconds(200);
-
     private readonly StallWatch _stalls = new(ShareLoop.StallPeriod);
     private ShareLoop _owner = owner;
     private IPAddress? _address;
@@ -106,12 +104,7 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
 
     public void Serve(ShareTenure tenure)
     {
-        _calls = new RpcStream(
-            Stream,
-            tenure,
-            new ShareGrant(_grant!.Host, _grant.IsReadOnly, _grant.AllowsRoot),
-            _owner
-        );
+        _calls = new RpcStream(Stream, tenure, tenure.Server.Connect(ShareGrant.Of(_grant!)), _owner);
         Stream.ResumeReceiving();
     }
 
@@ -119,7 +112,8 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
     {
         if (_grant!.Hops < MostHops)
         {
-            DialAsync(_relay = new StreamRelay(Stream), holder).Watch();
+            StreamRelay relay = _relay = new StreamRelay(Stream);
+            _owner.DialAsync(holder, _grant, relay, isWanted: () => _relay == relay && !IsEnding).Watch();
         }
     }
 
@@ -225,45 +219,17 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
         return _hasBegun;
     }
 
-    // With this answer a mount says at once that access is denied. If the connection were only closed, it would hang.
     private int Refuse(ReadOnlySpan<byte> call)
     {
         const int MarkAndIdBytes = 8;
         if (call.Length >= MarkAndIdBytes && !IsEnding)
         {
             using var reply = new XdrWriter();
-            reply.WriteFixed(call[4..MarkAndIdBytes]);
-            reply.Write(1).Write(1).Write(1).Write(5).SendTo(Stream); // a reply that denies, with AUTH_TOOWEAK
+            RpcExchange.Deny(reply.WriteFixed(call[4..MarkAndIdBytes])).SendTo(Stream);
             IsEnding = true;
             Stream.CloseWhenFlushed();
         }
 
         return IsEnding ? call.Length : 0;
-    }
-
-    // A client that is disconnected twice in a row waits seconds before it tries again. So this one stays connected
-    // while its holder is dead, until the holder is back or another gateway has the lock.
-    private async Task DialAsync(StreamRelay relay, string holder)
-    {
-        for (bool isFirst = true; _relay == relay && !IsEnding; isFirst = false)
-        {
-            try
-            {
-                await _owner.Options.Dial(_owner, holder, _grant! with { Hops = _grant.Hops + 1 }, relay);
-                return;
-            }
-            catch (IOException e)
-            {
-                if (isFirst)
-                {
-                    _owner.Options.ConnectionFailed(
-                        _grant!.Host,
-                        $"it waits for {holder}, which has its share: {e.Message}"
-                    );
-                }
-
-                await Task.Delay(s_betweenDials, _owner.Loop.TimeProvider);
-            }
-        }
     }
 }

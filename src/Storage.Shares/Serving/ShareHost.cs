@@ -43,7 +43,11 @@ public sealed record ShareContext(
     StateMemory Memory,
     ShareProblems Problems,
     Func<TimeSpan> Lease
-);
+)
+{
+    /// <summary>Takes lines for the gateway's log, about what has become of clients.</summary>
+    public Action<string> Log { get; init; } = static _ => { };
+}
 
 /// <summary>
 /// One share at one gateway, for as long as it has clients there. The host waits for the volume's lock, and has its

@@ -3,6 +3,7 @@ using Storage.Files;
 using Storage.Gateway;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
+using Storage.Reactor.Sockets;
 
 namespace Storage.Shares;
 
@@ -12,6 +13,8 @@ public sealed class ShareLoop : IDisposable
     private const int MostConnections = 8192;
     private const int MostOfShare = 2048;
 
+    private static readonly TimeSpan s_betweenDials = TimeSpan.FromMilliseconds(200);
+
     private readonly Dictionary<Guid, ShareHost> _hosts = [];
     private readonly ShareContext _context;
 
@@ -19,9 +22,7 @@ public sealed class ShareLoop : IDisposable
     {
         (Server, Loop, Core) = (server, loop.Thread.Loop, loop.Core);
         Table = first?.Table.CreateFor(Loop) ?? new(Loop, MostConnections, StallPeriod);
-        _context = new(Core, new PageCache(), server.Memory, server.Problems, () =>
-            KnownSettings.ShareLease.In(Core.Store.Client.Map)
-        );
+        _context = new(Core, new PageCache(), server.Memory, server.Problems, () => Lease) { Log = Options.Log };
     }
 
     /// <summary>The event loop.</summary>
@@ -32,6 +33,9 @@ public sealed class ShareLoop : IDisposable
 
     /// <summary>The time between two checks whether a client stands still.</summary>
     internal static TimeSpan StallPeriod => TimeSpan.FromSeconds(30);
+
+    /// <summary>The lease of NFS 4, by the newest map.</summary>
+    internal TimeSpan Lease => KnownSettings.ShareLease.In(Core.Store.Client.Map);
 
     internal ShareServer Server { get; }
 
@@ -60,6 +64,30 @@ public sealed class ShareLoop : IDisposable
         }
 
         return host.Connections < MostOfShare ? host : null;
+    }
+
+    /// <summary>Connects a handler to the gateway that holds a share, for as long as that is wanted. A client that is
+    /// disconnected twice in a row waits seconds before it tries again. So it stays connected while the holder is dead,
+    /// until the holder is back or another gateway has the lock.</summary>
+    internal async Task DialAsync(string holder, RelayRequest grant, IStreamHandler handler, Func<bool> isWanted)
+    {
+        for (bool isFirst = true; isWanted(); isFirst = false)
+        {
+            try
+            {
+                await Options.Dial(this, holder, grant with { Hops = grant.Hops + 1 }, handler);
+                return;
+            }
+            catch (IOException e)
+            {
+                if (isFirst)
+                {
+                    Options.ConnectionFailed(grant.Host, $"it waits for {holder}, which has its share: {e.Message}");
+                }
+
+                await Task.Delay(s_betweenDials, Loop.TimeProvider);
+            }
+        }
     }
 
     /// <summary>Ends what the newest map no longer allows.</summary>

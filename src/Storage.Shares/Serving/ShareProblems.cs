@@ -66,7 +66,7 @@ public sealed class ShareProblems(TimeProvider time, Action<string> warn)
         NoteUnserved(share, name, "the gateway has failed to serve it; its log says why");
     }
 
-    /// <param name="share">The share.</param>
+    /// <param name="share">The share; empty for the port that all have in common.</param>
     /// <param name="reason">Why its port cannot be had; null if the gateway listens there.</param>
     internal void NotePort(Guid share, string? reason)
     {
@@ -76,7 +76,7 @@ public sealed class ShareProblems(TimeProvider time, Action<string> warn)
         }
         else
         {
-            Note(share, Kind.Port, $"{share}: {reason}");
+            Note(share, Kind.Port, $"{(share == Guid.Empty ? "all shares" : share)}: {reason}");
         }
     }
 

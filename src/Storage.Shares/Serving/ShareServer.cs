@@ -28,24 +28,32 @@ public sealed record ShareServerOptions(
     /// <summary>Is told of each connection that ends because its client broke the protocol.</summary>
     public Action<ProtocolViolation> ProtocolViolated { get; init; } = static _ => { };
 
+    /// <summary>Takes lines for the gateway's log, about what has become of clients.</summary>
+    public Action<string> Log { get; init; } = static _ => { };
+
     /// <summary>Is told the address of a client that is not admitted, and why.</summary>
     public Action<string, string> Refused { get; init; } = static (_, _) => { };
 }
 
 /// <summary>
 /// Serves a cluster's shares at one gateway. NFS keeps sessions and grace for each server, and not for each export. So
-/// each share is a server of its own, with its own port, and every gateway listens there. Which gateway owns a share
-/// therefore never depends on which one has an address. Used on the gateway's first loop.
+/// each share is a server of its own, with its own port, and an <see cref="NfsFront"/> stands before all of them on a
+/// common one. Every gateway listens at all these ports. Which gateway owns a share therefore never depends on which
+/// one has an address. Used on the gateway's first loop.
 /// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "CloseAsync disposes of the loops, and needs a time limit.")]
 public sealed class ShareServer : IRelayedShares
 {
+    // Stands for a share's UUID where the common port is meant.
+    private static readonly Guid s_allShares = Guid.Empty;
+
     private readonly ShareLoop _first;
     private readonly PerLoop<ShareLoop> _loops;
     private readonly Dictionary<(Guid Share, int Port), StreamListener> _listeners = [];
     private readonly Queue<(Guid Share, int Port)> _unbound = new();
     private HashSet<Guid> _served = [];
     private ClusterMap? _followed;
+    private CommonPort? _common;
 
     /// <summary>Creates the server. It listens from the first <see cref="Follow"/> on.</summary>
     public ShareServer(GatewayLoop first, ShareServerOptions options)
@@ -77,6 +85,11 @@ public sealed class ShareServer : IRelayedShares
             [
                 .. ShareRecord.AllOf(map).Select(record => (record.Volume, record.Port)),
             ];
+            if (wanted.Count > 0 && ShareRecord.CommonPortOf(map) is { } common)
+            {
+                wanted.Add((s_allShares, common));
+            }
+
             _served = [.. wanted.Select(one => one.Share)];
             CloseListeners(one => !wanted.Contains(one));
             wanted.Except(_listeners.Keys).ToList().ForEach(_unbound.Enqueue);
@@ -120,6 +133,7 @@ public sealed class ShareServer : IRelayedShares
         CloseListeners(_ => true);
         Task stopped = Task.WhenAll(_first.StopAsync(), _loops.AskOthersAsync(other => other.StopAsync()));
         await Task.WhenAny(stopped, Task.Delay(patience, _first.Loop.TimeProvider));
+        _common?.Dispose();
         _first.Dispose();
         _loops.CloseOthers();
     }
@@ -131,11 +145,19 @@ public sealed class ShareServer : IRelayedShares
             .Add(Problems.Failures);
         page.Gauge("storage_nfs_state_bytes", "Memory for opens, locks, kept replies and entered snapshots")
             .Add(Memory.Bytes);
+        _common?.WriteMetrics(page);
         _first.WriteMetrics(page);
         return _loops.VisitOthersAsync(other => other.WriteMetrics(page));
     }
 
     internal ShareLoop On(GatewayLoop loop) => _loops.On(loop);
+
+    /// <summary>Names a client's machine. Each node has the same loopback addresses, but its clients are not those of
+    /// the others.</summary>
+    internal string HostOf(IPAddress client) =>
+        (client.IsIPv4MappedToIPv6 ? client.MapToIPv4() : client) is var address && IPAddress.IsLoopback(address)
+            ? $"{address} at {Nfs4Client.HashOf(Options.Machine ?? _first.Core.Options.Name):x}"
+            : $"{address}";
 
     private void CloseListeners(Func<(Guid Share, int Port), bool> which)
     {
@@ -160,30 +182,22 @@ public sealed class ShareServer : IRelayedShares
         }
         catch (IOException e)
         {
-            Problems.NotePort(one.Share, hasNeighbour ? null : $"port {one.Port} cannot be had: {e.Message}");
+            string advice =
+                one.Share == s_allShares ? $"; end the other NFS server, or change {KnownSettings.SharePort.Name}" : "";
+            Problems.NotePort(one.Share, hasNeighbour ? null : $"port {one.Port} cannot be had: {e.Message}{advice}");
             _unbound.Enqueue(one);
             return false;
         }
     }
 
-    // Each node has the same loopback addresses, but its clients are not those of the others.
-    private string HostOf(IPAddress address) =>
-        IPAddress.IsLoopback(address)
-            ? $"{address} at {Nfs4Client.HashOf(Options.Machine ?? _first.Core.Options.Name):x}"
-            : $"{address}";
-
-    private ShareConnection? Accept(Guid share) =>
-        _first.Table.TryAccept(() =>
-            new ShareConnection(_first, share, address =>
-                address is not null
-                && ShareRecord.Find(_first.Core.Store.Client.Map!, share)?.RuleFor(address) is { } rule
-                    ? new RelayRequest(
-                        share,
-                        HostOf(address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address),
-                        rule.IsReadOnly,
-                        rule.AllowsRoot
-                    )
-                    : null
-            )
-        );
+    private IStreamHandler? Accept(Guid share) =>
+        share == s_allShares
+            ? (_common ??= new CommonPort(_first)).Accept()
+            : _first.Table.TryAccept(() =>
+                new ShareConnection(_first, share, address =>
+                    address is null
+                        ? null
+                        : RelayRequest.ByRules(_first.Core.Store.Client.Map!, share, address, HostOf(address))
+                )
+            );
 }

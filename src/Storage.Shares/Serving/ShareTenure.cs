@@ -13,7 +13,7 @@ namespace Storage.Shares;
 /// <summary>A share's mounted file system and its NFS server, from when a gateway takes the volume's lock until it
 /// loses it. While the lock is not confirmed, no call begins and none is answered, not even from memory: another
 /// gateway may have given a client's lock away by then.</summary>
-public sealed class ShareTenure : INfsHost, IDisposable
+public sealed class ShareTenure : INfsHost, ICallServer, IDisposable
 {
     private static readonly TimeSpan s_withoutRoom = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_longestTick = TimeSpan.FromSeconds(0.5);
@@ -22,15 +22,17 @@ public sealed class ShareTenure : INfsHost, IDisposable
     private readonly ShareVolume _volume;
     private readonly ShareFileSystem _files;
     private readonly TimeProvider _time;
+    private readonly ShareContext _context;
     private NfsServer _server = null!;
     private TaskCompletionSource? _changed;
     private long _tickedAt;
     private int _calls;
     private bool _isEnding;
 
-    private ShareTenure(ShareVolume volume, ShareFileSystem files, TimeProvider time)
+    private ShareTenure(ShareVolume volume, ShareFileSystem files, ShareContext context)
     {
-        (_volume, _files, _time, _tickedAt) = (volume, files, time, time.GetTimestamp());
+        (_volume, _files, _context, _time) = (volume, files, context, context.Core.Store.Time);
+        _tickedAt = _time.GetTimestamp();
         files.Stopped += reason =>
         {
             Failure = reason;
@@ -47,18 +49,27 @@ public sealed class ShareTenure : INfsHost, IDisposable
 
     string INfsHost.Name => Info.Name.ShortName;
 
+    (string Usual, string WithPool) INfsHost.Paths =>
+        (SharePaths.Of(_context.Core.Store.Client.Map!, Info.Name), SharePaths.LongOf(Info.Name));
+
     IReadOnlyList<VolumeSnapshot> INfsHost.Snapshots =>
         [.. Info.Snapshots.Visible.Where(one => one.State == SnapshotState.Ready)];
 
     /// <summary>Why the file system has stopped; null while it runs.</summary>
     internal ShareStoppedException? Failure { get; private set; }
 
-    /// <summary>The connections whose next call waits for the gateway's memory, with their renewals behind
-    /// it.</summary>
+    /// <inheritdoc cref="ICallServer.StarvedConnections"/>
     internal int StarvedConnections { get; set; }
 
-    /// <summary>Requests wait before the volume's limits.</summary>
-    internal bool IsHoldingBack => _volume.Session.IsHoldingBack;
+    int ICallServer.StarvedConnections
+    {
+        get => StarvedConnections;
+        set => StarvedConnections = value;
+    }
+
+    bool ICallServer.IsHoldingBack => _volume.Session.IsHoldingBack;
+
+    string ICallServer.Name => $"{Info.Name}";
 
     /// <summary>It has work although no client may be connected.</summary>
     internal bool IsBusy => _server.Clients > 0 || _server.IsInGrace || _files.IsReclaiming;
@@ -91,6 +102,10 @@ public sealed class ShareTenure : INfsHost, IDisposable
         _files.Dispose();
         _server?.Dispose();
     }
+
+    void ICallServer.Charge(ConnectionMemory memory) => memory.ChargeTo(Info);
+
+    void INfsHost.Log(string text) => _context.Log($"share {Info.Name}: {text}");
 
     Task INfsHost.RefreshSnapshotsAsync() => _volume.RefreshAsync();
 
@@ -141,7 +156,7 @@ public sealed class ShareTenure : INfsHost, IDisposable
         };
         var disk = new ShareDisk(volume.Limited, volume.Unlimited, volume.Limits);
         ShareFileSystem files = await ShareFileSystem.MountAsync(disk, options);
-        var tenure = new ShareTenure(volume, files, store.Time);
+        var tenure = new ShareTenure(volume, files, context);
         try
         {
             tenure._server = await NfsServer.StartAsync(files, tenure, options, context.Lease(), context.Memory);

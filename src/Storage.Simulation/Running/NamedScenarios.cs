@@ -328,6 +328,7 @@ internal static class NamedScenarios
         GatewayScenarios.ReadOnly,
         TargetScenario.Mix,
         ShareScenario.Mix,
+        ShareScenario.CommonPort,
         GatewayScenarios.Gateways with
         {
             Name = "loops",

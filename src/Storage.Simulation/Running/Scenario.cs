@@ -238,6 +238,9 @@ public sealed record Scenario
     /// other guests. Every second one counts under a lock, and the others change files.</summary>
     public int ShareClients { get; init; }
 
+    /// <summary>Those of the <see cref="ShareClients"/> that use the port which all shares have in common.</summary>
+    public int CommonPortClients { get; init; }
+
     /// <summary>Gateways that serve nobody, and report to the monitors as real ones do.</summary>
     public int ReportingGateways { get; init; }
 
@@ -350,6 +353,7 @@ public sealed record Scenario
             || BlockGateways < (TargetHosts + ShareClients > 0 ? 1 : 0)
             || HelperLoops is < 0 or > 16
             || ShareClients is < 0 or > 16
+            || CommonPortClients is < 0 or > 16
             || TargetHosts is < 0 or > 16
             || BackfillBatchObjects < 1
             || RecoveryChunkBytes < 4096
@@ -482,6 +486,7 @@ public sealed record Scenario
             ("helper_loops", HelperLoops),
             ("target_hosts", TargetHosts),
             ("share_clients", ShareClients),
+            ("common_port_clients", CommonPortClients),
             ("reporting_gateways", ReportingGateways),
             ("duration_s", Duration.TotalSeconds),
             ("healed_s", HealedDuration.TotalSeconds),
@@ -553,6 +558,7 @@ public sealed record Scenario
             "helper_loops" => this with { HelperLoops = (int)number },
             "target_hosts" => this with { TargetHosts = (int)number },
             "share_clients" => this with { ShareClients = (int)number },
+            "common_port_clients" => this with { CommonPortClients = (int)number },
             "reporting_gateways" => this with { ReportingGateways = (int)number },
             "mirrors" => this with { Mirrors = (int)number },
             "sites" => this with { Sites = (int)number },

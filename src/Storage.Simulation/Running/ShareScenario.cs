@@ -18,4 +18,14 @@ internal static class ShareScenario
                 [FaultKind.HungDisk] = 0.5,
             },
         };
+
+    /// <summary>The mix <c>common-port</c>: most clients mount the share by its name, through any gateway's
+    /// front.</summary>
+    public static Scenario CommonPort { get; } =
+        Mix with
+        {
+            Name = "common-port",
+            ShareClients = 5,
+            CommonPortClients = 4,
+        };
 }

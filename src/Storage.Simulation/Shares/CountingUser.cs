@@ -6,7 +6,8 @@ namespace Storage.Simulation.Shares;
 
 /// <summary>Counts in a file under a lock. Now and then it falls silent while it holds the lock, and only then may it
 /// lose the lock. It must never write once another client has had the lock.</summary>
-internal sealed class CountingUser(ClientNode node, ShareModel model, string name) : ShareUser(node, model, name)
+internal sealed class CountingUser(ClientNode node, ShareModel model, string name, bool usesCommonPort)
+    : ShareUser(node, model, name, usesCommonPort)
 {
     public const string FileName = "count";
 

@@ -8,7 +8,8 @@ namespace Storage.Simulation.Shares;
 /// <summary>Changes the files of a directory of its own, and compares them with what it has written. A hard mount ends
 /// each operation, so it always knows exactly what they hold. A removal or a rename that ran again after a failover
 /// would not find its name.</summary>
-internal sealed class FileUser(ClientNode node, ShareModel model, string name) : ShareUser(node, model, name)
+internal sealed class FileUser(ClientNode node, ShareModel model, string name, bool usesCommonPort)
+    : ShareUser(node, model, name, usesCommonPort)
 {
     private const int Names = 24;
     private const int LongestFile = 40_000;

@@ -1,3 +1,4 @@
+using System.Net;
 using Storage.Files;
 using Storage.Nfs;
 using Storage.Reactor;
@@ -10,7 +11,7 @@ namespace Storage.Simulation.Shares;
 /// <summary>One connection to one life of a gateway, in the place of TCP. Its near end runs as a client or as a
 /// relaying gateway. A gateway that stands still learns of the connection's end only after the calls before
 /// it.</summary>
-internal sealed class ShareLink : IShareClient
+internal sealed class ShareLink : IShareClient, IShareLink
 {
     private const int MostHops = 2;
 
@@ -21,11 +22,13 @@ internal sealed class ShareLink : IShareClient
     private readonly ShareGrant _grant;
     private readonly int _hops;
     private readonly TaskCompletionSource _closed = new();
+    private readonly TaskCompletionSource _reached = new();
 
     // The far end.
     private readonly Queue<(byte[] Call, TaskCompletionSource<byte[]> Reply)> _waiting = new();
     private ShareHost? _host;
     private ShareTenure? _tenure;
+    private NfsFront? _front;
     private NfsConnection? _connection;
     private ShareLink? _onward;
     private string? _holder;
@@ -42,6 +45,15 @@ internal sealed class ShareLink : IShareClient
         (_near, _far, _model, _draws, _grant, _hops) = (near, gateway.Loop!, model, draws, grant, hops);
         _far.Post(_ => _host = gateway.Attach(this), null);
     }
+
+    /// <summary>Connects a machine to the port that all shares have in common.</summary>
+    public ShareLink(ShareNode gateway, NodeLoop near, ShareModel model, Random draws, string machine)
+    {
+        (_near, _far, _model, _draws, _grant) = (near, gateway.Loop!, model, draws, new(machine, false, true));
+        _far.Post(_ => ConnectToFront(gateway), null);
+    }
+
+    Task IShareLink.Reached => _reached.Task;
 
     public bool IsRelayed => _hops > 0;
 
@@ -70,9 +82,16 @@ internal sealed class ShareLink : IShareClient
     {
         if (_closed.TrySetResult())
         {
+            _reached.TrySetResult();
             _far.Post(_ => HangUp(), null);
         }
     }
+
+    async ValueTask IShareLink.CallAsync(BufferSegment call, XdrWriter reply) =>
+        reply.WriteFixed(
+            await CallAsync(call.Span.ToArray(), TimeSpan.FromSeconds(30))
+                ?? throw new ShareStoppedException("the link has ended")
+        );
 
     void IShareClient.Serve(ShareTenure tenure)
     {
@@ -99,6 +118,23 @@ internal sealed class ShareLink : IShareClient
 
     void IShareClient.Close() => HangUp();
 
+    // A gateway listens once it has a map.
+    private void ConnectToFront(ShareNode gateway)
+    {
+        _connection = (_front = gateway.Front)?.Connect(
+            new FrontPeer(
+                IPAddress.Loopback,
+                _grant.Host,
+                grant => new ShareLink(gateway, _far, _model, _draws, ShareGrant.Of(grant)),
+                HangUp
+            )
+        );
+        if (_connection is null)
+        {
+            HangUp();
+        }
+    }
+
     private void Receive(byte[] call, TaskCompletionSource<byte[]> reply)
     {
         _waiting.Enqueue((call, reply));
@@ -117,9 +153,15 @@ internal sealed class ShareLink : IShareClient
             owner.Cluster.Coverage.Count("share.relayed");
         }
 
+        // Only a front asks, and it is in the same process.
+        if (_grant.BehindFront is not null && _hops == 0 && (_connection is not null || _onward is not null))
+        {
+            _reached.TrySetResult();
+        }
+
         while (
             !_hasHungUp
-            && (_tenure is not null || _onward is not null)
+            && (_connection is not null || _onward is not null)
             && _waiting.TryDequeue(out (byte[] Call, TaskCompletionSource<byte[]> Reply) next)
         )
         {
@@ -146,7 +188,10 @@ internal sealed class ShareLink : IShareClient
         try
         {
             call.CopyTo(record.Span);
-            await _tenure!.HandleAsync(record.Slice(0, call.Length), _connection!, reply);
+            await (
+                _front?.HandleAsync(record.Slice(0, call.Length), _connection!, reply)
+                ?? _tenure!.HandleAsync(record.Slice(0, call.Length), _connection!, reply)
+            );
             return reply.ToArray();
         }
         catch (ShareStoppedException)
@@ -163,8 +208,9 @@ internal sealed class ShareLink : IShareClient
     {
         if (!_hasHungUp)
         {
-            Tell(() => _closed.TrySetResult());
+            Tell(() => _ = _closed.TrySetResult() && _reached.TrySetResult());
             _hasHungUp = true;
+            _connection?.OnClosed();
             _onward?.Close();
             _host?.Detach(this);
         }

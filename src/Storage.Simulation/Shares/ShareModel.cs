@@ -1,3 +1,5 @@
+using Storage.Block;
+using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
 
 namespace Storage.Simulation.Shares;
@@ -11,6 +13,8 @@ internal sealed class ShareModel(Action<Exception> failed)
 
     /// <summary>Short, so that a run has clients whose lease runs out.</summary>
     public static TimeSpan Lease => TimeSpan.FromSeconds(4);
+
+    public static VolumeName Name { get; } = new(SimulatedCluster.PoolName, "shared");
 
     public Action<Exception> Failed => failed;
 

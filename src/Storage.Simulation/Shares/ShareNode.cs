@@ -29,6 +29,15 @@ internal sealed class ShareNode(SimulatedCluster cluster, int number, ShareModel
 {
     private ShareContext? _context;
     private ShareHost? _host;
+    private NfsFront? _front;
+
+    /// <summary>Serves the port that all shares have in common; null while the gateway has no map.</summary>
+    public NfsFront? Front =>
+        _front ??= _context is { Core.Store: { Client.Map: not null } store }
+            ? new NfsFront(store, _context.Memory, _context.Lease, (host, why) =>
+                model.Failed(new SimulationFailedException($"{Name} has refused {host}: {why}"))
+            )
+            : null;
 
     /// <summary>Whether its present life serves the share.</summary>
     public bool IsOwner => _host?.Tenure is not null;
@@ -84,7 +93,7 @@ internal sealed class ShareNode(SimulatedCluster cluster, int number, ShareModel
 
     protected override void OnDead()
     {
-        (_context, _host) = (null, null);
+        (_context, _host, _front) = (null, null, null);
         Cluster.ObjectClients.Remove(this);
     }
 }

@@ -1,5 +1,7 @@
+using System.Net;
 using System.Text;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Files;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Gateways;
@@ -14,7 +16,7 @@ namespace Storage.Simulation.Shares;
 /// </summary>
 internal sealed class ShareOperator(ClientNode node, ShareModel model) : Workload(node.Loop!, node.Cluster.NextRandom())
 {
-    private static readonly VolumeName s_share = new(SimulatedCluster.PoolName, "shared");
+    private static readonly VolumeName s_share = ShareModel.Name;
 
     private int _snapshots;
 
@@ -36,7 +38,9 @@ internal sealed class ShareOperator(ClientNode node, ShareModel model) : Workloa
             await Store.Settings.ChangeLimitsAsync(s_share, none => none.With(LimitKind.Operations, new RateLimit(60)));
         }
 
-        await Store.Shares.ServeAsync(info, 0, rules => rules, default);
+        ShareRule[] rules =
+            node.Cluster.Scenario.CommonPortClients > 0 ? [new(new(IPAddress.Loopback, 32), false, true)] : [];
+        await Store.Shares.ServeAsync(info, 0, _ => rules, default);
         model.Uuid = info.Uuid;
     }
 

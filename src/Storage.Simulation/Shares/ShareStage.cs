@@ -29,6 +29,7 @@ internal sealed class ShareStage : IGatewayStage
             Enumerable.Range(1, cluster.Scenario.BlockGateways).Select(i => new ShareNode(cluster, i, _model))
         );
         _model.Gateways.ForEach(gateway => gateway.Start());
+        int common = cluster.Scenario.CommonPortClients;
         _users =
         [
             .. Enumerable
@@ -36,8 +37,8 @@ internal sealed class ShareStage : IGatewayStage
                 .Select(
                     ShareUser (i) =>
                         i % 2 == 0
-                            ? new CountingUser(_node, _model, $"counter{i}")
-                            : new FileUser(_node, _model, $"writer{i}")
+                            ? new CountingUser(_node, _model, $"counter{i}", i < common)
+                            : new FileUser(_node, _model, $"writer{i}", i < common)
                 ),
         ];
         _node.Loop!.Run(

@@ -11,16 +11,20 @@ internal abstract class ShareUser : Workload
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(1);
 
+    private readonly bool _usesCommonPort;
     private ShareLink? _link;
     private int _gateway;
     private int _lanes;
 
-    protected ShareUser(ClientNode node, ShareModel model, string name)
+    protected ShareUser(ClientNode node, ShareModel model, string name, bool usesCommonPort)
         : base(node.Loop!, node.Cluster.NextRandom())
     {
-        (Cluster, Model, Name) = (node.Cluster, model, name);
+        (Cluster, Model, Name, _usesCommonPort) = (node.Cluster, model, name, usesCommonPort);
         _gateway = Draws.Next(100);
-        Mount = new Nfs4Mount(new Nfs4Connection(SendAsync, Loop.TimeProvider, name));
+        Mount = new Nfs4Mount(new Nfs4Connection(SendAsync, Loop.TimeProvider, name) { Drains = usesCommonPort })
+        {
+            Path = usesCommonPort ? $"{ShareModel.Name}" : "",
+        };
     }
 
     protected sealed override int Lanes => 2;
@@ -66,9 +70,10 @@ internal abstract class ShareUser : Workload
             if (_link is not { IsOpen: true })
             {
                 ShareNode next = Model.Gateways[++_gateway % Model.Gateways.Count];
-                _link = next.Loop is { IsAlive: true }
-                    ? new ShareLink(next, Loop, Model, Draws, new ShareGrant(Name, false, true))
-                    : null;
+                _link =
+                    next.Loop is not { IsAlive: true } ? null
+                    : _usesCommonPort ? new ShareLink(next, Loop, Model, Draws, Name)
+                    : new ShareLink(next, Loop, Model, Draws, new ShareGrant(Name, false, true));
             }
 
             if (_link is not null && await _link.CallAsync(call, s_patience) is { } reply)

@@ -17,7 +17,7 @@ public sealed class LockRangeTests
         {
             var random = new Random(seed);
             var file = new OpenFile(FileHandle.Root);
-            var client = new Nfs4Client(1, "client", 1, 0, "host");
+            var client = new Nfs4Client(1, new("client", "client", 1), 0, "host", ShareWorld.Lease);
             LockState[] owners =
             [
                 .. "abc".Select(name => new LockState(new OpenState(client, file, "open"), $"{name}")),

@@ -141,13 +141,15 @@ public sealed class NfsFuzzTests
 
     [Sweep]
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void NoCallStopsTheShareOrDamagesItAndAReaderChangesNothing(bool isReadOnly)
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    public void NoCallStopsTheShareOrDamagesItAndAReaderChangesNothing(bool isReadOnly, bool usesCommonPort)
     {
         foreach (int seed in Effort.Seeds(sample: 1, full: 4))
         {
-            var world = new ShareWorld();
+            var world = new ShareWorld { UsesCommonPort = usesCommonPort };
             world.Run(() => new Run(world, new Random(seed), Trusted with { IsReadOnly = isReadOnly }).FuzzAsync(5000));
         }
     }
@@ -155,6 +157,7 @@ public sealed class NfsFuzzTests
     private sealed class Run(ShareWorld world, Random random, ShareGrant grant)
     {
         private readonly List<byte[]> _handles = [];
+        private readonly List<byte[]?> _folders = [null];
         private readonly List<MountedFile> _open = [];
         private readonly HashSet<NfsStatus> _seen = [];
 
@@ -172,8 +175,16 @@ public sealed class NfsFuzzTests
             _open.Add(await mount.OpenAsync(null, "file", creates: false, access: grant.IsReadOnly ? 1 : 3));
             _handles.AddRange(_open.Select(file => file.Handle));
             _handles.AddRange(
-                Enumerable.Range(16, 12).Prepend(1).Select(file => (byte[])[.. _handles[0][..^1], (byte)file])
+                Enumerable
+                    .Range(16, 12)
+                    .Prepend(1)
+                    .Select(file => (byte[])[.. _handles[0][..23], (byte)file, .. _handles[0][24..]])
             );
+            if (world.UsesCommonPort)
+            {
+                _folders.Add(await new Nfs4Mount(mount.Connection).LookUpAsync(null, Name.Pool));
+            }
+
             string before = await DescribeAsync(owner);
 
             byte[] last = [];
@@ -214,8 +225,17 @@ public sealed class NfsFuzzTests
             using Nfs4Reply reply = await mount.Connection.TryAsync(
                 request =>
                 {
-                    request.Put(Pick(_handles)).Add(Nfs4Operation.SaveHandle);
-                    request.Put(random.Next(2) == 0 ? _open[1].Handle : Pick(_handles));
+                    if (world.UsesCommonPort && random.Next(3) == 0)
+                    {
+                        request.Put(Pick(_folders));
+                        _ = random.Next(2) == 0 ? request.Add(Nfs4Operation.LookUp, Name.Name) : null;
+                    }
+                    else
+                    {
+                        request.Put(Pick(_handles)).Add(Nfs4Operation.SaveHandle);
+                        request.Put(random.Next(2) == 0 ? _open[1].Handle : Pick(_handles));
+                    }
+
                     for (int left = random.Next(1, 4); left > 0; left--)
                     {
                         (int code, string shape) = Pick(s_four);

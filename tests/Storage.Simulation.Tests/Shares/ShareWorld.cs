@@ -1,6 +1,6 @@
+using System.Net;
 using Storage.Block;
 using Storage.Files;
-using Storage.Gateway;
 using Storage.Nfs;
 using Storage.Reactor;
 using Storage.Simulation.Gateways;
@@ -19,6 +19,12 @@ internal sealed class ShareWorld
     public static readonly VolumeName Name = VolumeWorld.Name("team");
     public static readonly ShareGrant Trusted = new("host", IsReadOnly: false, AllowsRoot: true);
 
+    private static readonly Cluster.ShareRule[] s_rules =
+    [
+        new(IPNetwork.Parse("10.0.0.0/16"), IsReadOnly: false, AllowsRoot: true),
+        new(IPNetwork.Parse("10.1.0.0/16"), IsReadOnly: true, AllowsRoot: true),
+    ];
+
     private int _gateways;
 
     public ShareWorld(bool isEncrypted = false, StateMemory? memory = null, byte level = Cluster.FormatLevel.Newest)
@@ -35,7 +41,7 @@ internal sealed class ShareWorld
                 null,
                 default
             );
-            Uuid = (await Store.Shares.ServeAsync(info, 20490, rules => rules, default)).Volume;
+            Uuid = (await Store.Shares.ServeAsync(info, 20490, _ => s_rules, default)).Volume;
         });
         Gateway = new TestGateway(this, ++_gateways);
     }
@@ -51,7 +57,13 @@ internal sealed class ShareWorld
 
     public Guid Uuid { get; private set; }
 
-    public TestGateway Gateway { get; private set; }
+    /// <summary>The one to which clients send their calls.</summary>
+    public TestGateway Gateway { get; set; }
+
+    public List<TestGateway> Gateways { get; } = [];
+
+    /// <summary>Clients mount by name, through the gateway's front.</summary>
+    public bool UsesCommonPort { get; set; }
 
     /// <summary>The lease of the servers that start from now on.</summary>
     public TimeSpan NextLease { get; set; } = Lease;
@@ -122,7 +134,33 @@ internal sealed class ShareWorld
                 name,
                 verifier
             )
+        )
+        {
+            Path = UsesCommonPort ? $"{Name}" : "",
+        };
+
+    /// <summary>Sends the clients to a new gateway, while the old one goes on.</summary>
+    public TestGateway MoveAddress()
+    {
+        (TestGateway old, Gateway) = (Gateway, new TestGateway(this, ++_gateways));
+        return old;
+    }
+
+    /// <summary>Makes another share, which admits a network.</summary>
+    public async Task<VolumeInfo> AddShareAsync(string name, string network = "10.0.0.0/16")
+    {
+        VolumeInfo info = await new ShareCreation(Store).CreateAsync(
+            VolumeName.Parse(name),
+            32 << 20,
+            null,
+            null,
+            null,
+            default
         );
+        int port = 20491 + Cluster.ShareRecord.StoredIn(Store.Client.Map!).Count();
+        await Store.Shares.ServeAsync(info, port, _ => [new(IPNetwork.Parse(network), false, true)], default);
+        return info;
+    }
 
     public static BufferSegment Rent(byte[] bytes)
     {
@@ -159,139 +197,5 @@ internal sealed class ShareWorld
         await Store.RemoveSnapshotAsync(snapshot);
         Assert.Empty(report.Problems);
         return report;
-    }
-}
-
-/// <summary>A gateway with one connection for each grant, which it opens again when it has ended.</summary>
-internal sealed class TestGateway : IShareClient
-{
-    private readonly ShareWorld _world;
-    private readonly ShareContext _context;
-    private readonly Dictionary<ShareGrant, NfsConnection> _connections = [];
-    private TaskCompletionSource _reachable = new();
-    private TaskCompletionSource<ShareTenure?>? _route;
-    private ShareHost? _host;
-
-    public TestGateway(ShareWorld world, int number)
-    {
-        _world = world;
-        _reachable.SetResult();
-        VolumeStore store = world.Volumes.NewStore(
-            before: (name, _) =>
-            {
-                Operations++;
-                return
-                    name.StartsWith(Cluster.VolumeObjects.DataPrefix, StringComparison.Ordinal)
-                    && !DataDelay.IsCompleted
-                    ? DataDelay
-                    : _reachable.Task;
-            },
-            times: new VolumeLockTimes()
-        );
-        Core = new GatewayCore(store, new($"gateway {number}") { Keys = new TinyContainer(), Cpu = CpuWorker.Inline });
-        Problems = new ShareProblems(store.Time, Warnings.Add);
-        _context = new ShareContext(Core, new PageCache(), world.Memory, Problems, () => world.NextLease);
-    }
-
-    public GatewayCore Core { get; }
-
-    public ShareProblems Problems { get; }
-
-    public List<string> Warnings { get; } = [];
-
-    /// <summary>The holder to which it was last told to relay.</summary>
-    public string? RelayedTo { get; private set; }
-
-    public bool IsRelayed { get; set; }
-
-    public bool IsOpen => _host is not null;
-
-    /// <summary>The operations that it has sent to OSDs.</summary>
-    public int Operations { get; private set; }
-
-    /// <summary>The volume's data waits for this, while its lock is renewed as usual.</summary>
-    public Task DataDelay { get; set; } = Task.CompletedTask;
-
-    public bool IsCutOff
-    {
-        set
-        {
-            _reachable.TrySetResult();
-            _reachable = value ? new() : _reachable;
-        }
-    }
-
-    /// <summary>Sends a call, and returns null if the connection ends without a reply.</summary>
-    public async Task<byte[]?> TryCallAsync(byte[] call, ShareGrant grant)
-    {
-        if (await ConnectAsync() is not { } tenure)
-        {
-            return null;
-        }
-
-        _connections[grant] = _connections.GetValueOrDefault(grant) ?? tenure.Server.Connect(grant);
-        byte[]? reply = await TryCallAsync(tenure, _connections[grant], call);
-        _ = reply is null && _connections.Remove(grant);
-        return reply;
-    }
-
-    public static async Task<byte[]?> TryCallAsync(ShareTenure tenure, NfsConnection connection, byte[] call)
-    {
-        BufferSegment record = ShareWorld.Rent(call);
-        using var reply = new XdrWriter();
-        try
-        {
-            await tenure.HandleAsync(record, connection, reply);
-            Assert.InRange(reply.Length, 12, RpcLimits.ReplyBudgetOf(call));
-            return reply.ToArray();
-        }
-        catch (ShareStoppedException)
-        {
-            return null;
-        }
-        finally
-        {
-            record.Buffer!.Release();
-        }
-    }
-
-    public Task<ShareTenure?> ConnectAsync()
-    {
-        if (_route is null)
-        {
-            _route = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            if (_host is null)
-            {
-                _host = new ShareHost(_context, _world.Uuid);
-                _host.Ended += () => _host = null;
-            }
-
-            _host.Attach(this);
-        }
-
-        return _route.Task;
-    }
-
-    public Task StopAsync() => _host!.StopAsync();
-
-    public void Serve(ShareTenure tenure)
-    {
-        _connections.Clear();
-        _route!.SetResult(tenure);
-    }
-
-    public void RelayTo(string holder) => RelayedTo = holder;
-
-    public bool TryWaitAgain()
-    {
-        _route = _route!.Task.IsCompleted ? null : _route;
-        return _route is not null;
-    }
-
-    public void Close()
-    {
-        _route?.TrySetResult(null);
-        _route = null;
-        _host?.Detach(this);
     }
 }

@@ -63,30 +63,18 @@ internal sealed class AttributeOperations(ExportedFiles files, Nfs4State state)
 
     public async ValueTask<NfsStatus> ListAsync(Compound compound)
     {
-        const int EndBytes = 8;
-        (XdrReader from, XdrWriter reply) = (compound.Arguments, compound.Reply);
-        ulong cookie = from.ReadUInt64();
-        from.ReadFixed(12); // the verifier, which cookies that stay valid do not need, and a hint
-        long end = reply.Length + Math.Min(from.ReadUInt32(), RpcLimits.UsualPayload);
-        end = Math.Min(end, Math.Min(compound.Session!.Limits.ReplyBytes, compound.Call.ReplyBudget)) - EndBytes;
-        FileResult<AttributeWriter> writer = await WriterForAsync(compound, AttributeSet.Read(from));
-        if (!writer.IsOk || cookie is 1 or 2)
+        var listing = DirectoryListing.Read(compound, out AttributeSet wanted);
+        FileResult<AttributeWriter> writer = await WriterForAsync(compound, wanted);
+        if (!writer.IsOk || listing.Cookie is 1 or 2)
         {
             return writer.IsOk ? NfsStatus.BadCookie : writer.Status;
         }
 
-        int start = reply.WriteHyper(0).Length;
-        FileResult<bool> listed = await files.ListAsync(compound.Caller, compound.Handle, cookie, entry =>
-        {
-            XdrMark before = reply.Mark;
-            writer.Value.Write(reply.Write(true).WriteHyper(entry.Cookie).WriteOpaque(entry.Name), entry.File);
-            bool fits = reply.Length <= end;
-            reply.Rewind(fits ? reply.Mark : before);
-            return fits;
-        });
-        bool isTooSmall = listed.IsOk && (start > end || (!listed.Value && reply.Length == start));
-        reply.Write(false).Write(listed.Value);
-        return isTooSmall ? NfsStatus.TooSmall : listed.Status;
+        listing.Begin();
+        FileResult<bool> listed = await files.ListAsync(compound.Caller, compound.Handle, listing.Cookie, entry =>
+            listing.TryAdd(entry.Cookie, entry.Name, writer.Value, entry.File)
+        );
+        return listed.IsOk ? listing.End(listed.Value) : listed.Status;
     }
 
     private async ValueTask<FileResult<AttributeWriter>> WriterForAsync(Compound compound, AttributeSet wanted)
@@ -100,7 +88,8 @@ internal sealed class AttributeOperations(ExportedFiles files, Nfs4State state)
                 wanted & AttributeSet.SupportedBy(compound.MinorVersion),
                 compound.MinorVersion,
                 files.Incarnation,
-                state.Lease,
+                compound.Session?.Client.Lease ?? state.Lease,
+                compound.Call.Grant,
                 usage.Value
             )
             : usage.Error;

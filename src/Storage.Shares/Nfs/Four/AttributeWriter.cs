@@ -7,13 +7,15 @@ namespace Storage.Nfs;
 /// <param name="Wanted">The attributes, all of which can be read.</param>
 /// <param name="MinorVersion">That of the request.</param>
 /// <param name="Incarnation">That of the share.</param>
-/// <param name="Lease">The server's lease.</param>
+/// <param name="Lease">The client's lease.</param>
+/// <param name="Grant">That of the request's connection.</param>
 /// <param name="Usage">The share's counters, if one of them is wanted.</param>
 internal sealed record AttributeWriter(
     AttributeSet Wanted,
     int MinorVersion,
     long Incarnation,
     TimeSpan Lease,
+    ShareGrant Grant,
     ShareUsage Usage
 )
 {
@@ -32,7 +34,7 @@ internal sealed record AttributeWriter(
         {
             if (left.First == Nfs4Attribute.Handle)
             {
-                file.Handle.Write(to, Incarnation);
+                file.Handle.Write(to, Incarnation, Grant);
             }
             else
             {

@@ -37,6 +37,19 @@ internal sealed class Compound(RpcCall call, int minorVersion, int operations)
     /// <summary>It has run in a session that is gone, so <see cref="RepeatedOperations"/> answers it.</summary>
     public bool HasRunBefore { get; set; }
 
+    /// <summary>A share's server has answered the present operation and all behind it, so the reply is
+    /// complete.</summary>
+    public bool IsPassedOn { get; set; }
+
+    /// <summary>Where its first operation begins in the call.</summary>
+    public int FirstArguments { get; } = call.Arguments.Position;
+
+    /// <summary>Where the results of its first operation begin in the reply.</summary>
+    public int FirstResults { get; } = call.Reply.Length;
+
+    /// <summary>The present operation's number, and where it begins in the call and in the reply.</summary>
+    public (int Index, int Arguments, XdrMark Results) Place { get; set; }
+
     public Nfs4Client Client => Session!.Client;
 
     /// <summary>The current file; the default if there is none. A new one ends the current state.</summary>

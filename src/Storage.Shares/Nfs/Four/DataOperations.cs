@@ -14,9 +14,9 @@ internal sealed class DataOperations(ExportedFiles files, Nfs4State state)
         use = new FileUse(compound.Caller, compound.Handle.File);
         if (id.IsAnonymous)
         {
-            return state.Grace.Awaits(ClientMarks.Denials) ? NfsStatus.Grace
-                : state.Opens.Find(compound.Handle)?.Allows(wanted, OpenModes.None, null) == false ? NfsStatus.Locked
-                : NfsStatus.Ok;
+            return state.Grace.Awaits(ClientMarks.Denials)
+                ? NfsStatus.Grace
+                : JudgeDenials(state, compound, wanted, own: null);
         }
 
         // A client may read under an open for writing, to fill a page. Then the file's mode decides.
@@ -24,8 +24,7 @@ internal sealed class DataOperations(ExportedFiles files, Nfs4State state)
         use = use with { IsOpen = status == NfsStatus.Ok && held.Open.Access.HasFlag(wanted) };
         return status != NfsStatus.Ok || use.IsOpen ? status
             : wanted == OpenModes.Write ? NfsStatus.OpenMode
-            : held.File.Allows(wanted, OpenModes.None, held.Open) ? NfsStatus.Ok
-            : NfsStatus.Locked;
+            : JudgeDenials(state, compound, wanted, held.Open);
     }
 
     /// <summary>Writes the results of a WRITE of so many bytes.</summary>
@@ -108,5 +107,17 @@ internal sealed class DataOperations(ExportedFiles files, Nfs4State state)
         return found.IsOk && (offset >= found.Value.Size || (wantsData && isAtEnd))
             ? NfsStatus.NoSuchPlace
             : found.Status;
+    }
+
+    private static NfsStatus JudgeDenials(Nfs4State state, Compound compound, OpenModes wanted, OpenState? own)
+    {
+        if (state.Opens.Find(compound.Handle) is not { } file || file.Allows(wanted, OpenModes.None, own))
+        {
+            return NfsStatus.Ok;
+        }
+
+        Nfs4Client[] rivals = [.. file.Rivals(wanted, OpenModes.None, [own])];
+        state.MakeWayAsync(compound, rivals).Watch();
+        return Array.TrueForAll(rivals, rival => rival.IsGone) ? NfsStatus.Delay : NfsStatus.Locked;
     }
 }

@@ -5,12 +5,6 @@ namespace Storage.Nfs;
 /// <summary>The operations that choose the current file.</summary>
 internal sealed class HandleOperations(ExportedFiles files)
 {
-    public static NfsStatus PutRoot(Compound compound)
-    {
-        compound.Handle = FileHandle.Root;
-        return NfsStatus.Ok;
-    }
-
     public static NfsStatus Save(Compound compound)
     {
         compound.Saved = (compound.Handle, compound.State);
@@ -23,6 +17,17 @@ internal sealed class HandleOperations(ExportedFiles files)
         return compound.Handle == default ? NfsStatus.NoHandle : NfsStatus.Ok;
     }
 
+    public static NfsStatus WriteFlavors(Compound compound, NfsStatus status)
+    {
+        if (status == NfsStatus.Ok)
+        {
+            compound.Handle = default;
+            compound.Reply.Write(1).Write(1); // one flavor, AUTH_SYS
+        }
+
+        return status;
+    }
+
     public NfsStatus Put(Compound compound)
     {
         NfsStatus status = FileHandle.Read(compound.Arguments, files.Incarnation, out FileHandle handle);
@@ -32,7 +37,7 @@ internal sealed class HandleOperations(ExportedFiles files)
 
     public NfsStatus Get(Compound compound)
     {
-        compound.Handle.Write(compound.Reply, files.Incarnation);
+        compound.Handle.Write(compound.Reply, files.Incarnation, compound.Call.Grant);
         return NfsStatus.Ok;
     }
 
@@ -49,17 +54,6 @@ internal sealed class HandleOperations(ExportedFiles files)
 
     public async ValueTask<NfsStatus> SecurityInfoWithoutNameAsync(Compound compound) =>
         WriteFlavors(compound, compound.Arguments.ReadBoolean() ? await LookUpParentAsync(compound) : NfsStatus.Ok);
-
-    private static NfsStatus WriteFlavors(Compound compound, NfsStatus status)
-    {
-        if (status == NfsStatus.Ok)
-        {
-            compound.Handle = default;
-            compound.Reply.Write(1).Write(1); // one flavor, AUTH_SYS
-        }
-
-        return status;
-    }
 
     private async ValueTask<NfsStatus> EnterAsync(Compound compound, byte[] name)
     {

@@ -26,8 +26,10 @@ internal sealed class LockOperations(ExportedFiles files, Nfs4State state)
         }
 
         (Nfs4Client client, OpenState open) = (compound.Client, named.Open);
+        List<LockState> earlier = isReclaim && !client.HasReclaimed ? open.File.EarlierLocks(client, owner, range) : [];
         status =
             !open.Access.HasFlag(range.IsExclusive ? OpenModes.Write : OpenModes.Read) ? NfsStatus.OpenMode
+            : earlier.Count > 0 ? NfsStatus.Ok
             : isReclaim ? state.Grace.JudgeReclaim(client, ClientMarks.Locks)
             : !client.HasReclaimed ? NfsStatus.Grace
             : (NfsStatus)await state.Rights.GrantAsync(client, ClientMarks.Opens | ClientMarks.Locks);
@@ -35,8 +37,9 @@ internal sealed class LockOperations(ExportedFiles files, Nfs4State state)
         {
             await state.Waits.WhileAsync(compound, () =>
                 state.Grace.Awaits(ClientMarks.Locks)
-                || (type >= LockType.WaitingRead && open.File.FindConflict(client, owner, range) is not null)
+                || (type >= LockType.WaitingRead && open.File.Rivals(client, owner, range).Any(one => !one.HasExpired))
             );
+            await MakeWayAsync(compound, open.File, owner, range);
         }
 
         status =
@@ -46,7 +49,15 @@ internal sealed class LockOperations(ExportedFiles files, Nfs4State state)
             : !isReclaim && state.Grace.Awaits(ClientMarks.Locks) ? NfsStatus.Grace
             : !state.Opens.HasRoomFor(client, open.Locks.Count) || !state.Opens.HasRoomForRange(open)
                 ? NfsStatus.NoSpace
-            : WriteConflict(compound, open.File, owner, range);
+            : NfsStatus.Ok;
+        if (status == NfsStatus.Ok)
+        {
+            // Nothing was awaited since they were found.
+            earlier.ForEach(held => open.File.Unlock(held, range));
+            client.Donors.UnionWith(earlier.Select(held => held.Client));
+            status = WriteConflict(compound, open.File, owner, range);
+        }
+
         if (status != NfsStatus.Ok)
         {
             return isReclaim && status == NfsStatus.Denied ? NfsStatus.ReclaimConflict : status;
@@ -62,6 +73,11 @@ internal sealed class LockOperations(ExportedFiles files, Nfs4State state)
         LockedRange? wanted = ReadRange(compound.Arguments, ReadType(compound.Arguments));
         string owner = OpenRequest.ReadOwner(compound.Arguments);
         FileResult<Inode> file = await files.GetAsync(compound.Handle);
+        if (wanted is not null)
+        {
+            await MakeWayAsync(compound, state.Opens.Find(compound.Handle), owner, wanted.Value);
+        }
+
         return !file.IsOk ? file.Status
             : file.Value.Type != FileType.Regular ? (NfsStatus)file.Value.UnlessRegular
             : wanted is not { } range ? NfsStatus.Invalid
@@ -150,6 +166,11 @@ internal sealed class LockOperations(ExportedFiles files, Nfs4State state)
         compound.Reply.WriteHyper(0).WriteOpaque(Encoding.Latin1.GetBytes(holder.Owner));
         return NfsStatus.Denied;
     }
+
+    private Task MakeWayAsync(Compound compound, OpenFile? file, string owner, LockedRange wanted) =>
+        file?.FindConflict(compound.Client, owner, wanted) is null
+            ? Task.CompletedTask
+            : state.MakeWayAsync(compound, file.Rivals(compound.Client, owner, wanted));
 
     private NfsStatus Changed(Compound compound, LockState locks)
     {

@@ -6,10 +6,14 @@ namespace Storage.Nfs;
 /// <summary>The operations that open and close files.</summary>
 internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
 {
+    /// <summary>The most states of one TEST_STATEID.</summary>
+    public const int MostTested = 4096;
+
+    private static readonly List<OpenState> s_none = [];
+
     public static NfsStatus TestStates(Compound compound)
     {
-        const int MostIds = 4096;
-        int count = compound.Arguments.ReadAtMost(MostIds);
+        int count = compound.Arguments.ReadAtMost(MostTested);
         compound.Reply.Write(count);
         for (int i = 0; i < count; i++)
         {
@@ -46,6 +50,12 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
 
         bool cuts = !target.IsNew && request.Creates?.Attributes.Size == 0;
         status = Judge(compound, request, target);
+        if (status == NfsStatus.ShareDenied)
+        {
+            await state.MakeWayAsync(compound, RivalsOf(compound.Client, request, target.Handle));
+            status = Judge(compound, request, target);
+        }
+
         if (status == NfsStatus.Ok && cuts)
         {
             status = request.Access.HasFlag(OpenModes.Write)
@@ -66,6 +76,12 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
         }
 
         OpenState open = state.Opens.Open(target.Handle, compound.Client, request.Owner);
+        foreach (OpenState earlier in EarlierOpens(compound.Client, request, target.Handle))
+        {
+            (earlier.Access, earlier.Denies) = (OpenModes.None, OpenModes.None);
+            compound.Client.Donors.Add(earlier.Client);
+        }
+
         (open.Access, open.Denies) = (open.Access | request.Access, open.Denies | request.Denies);
         Invariant.Holds(open.File.Allows(open.Access, open.Denies, open));
         (compound.Handle, compound.State) = (target.Handle, open.Advance());
@@ -145,7 +161,10 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
         if (request.IsReclaim)
         {
             // The record learns this server's lease. If it has no room, the old one has to do.
-            NfsStatus status = state.Grace.JudgeReclaim(compound.Client, request.Marks);
+            NfsStatus status =
+                EarlierOpens(compound.Client, request, compound.Handle).Count > 0
+                    ? NfsStatus.Ok
+                    : state.Grace.JudgeReclaim(compound.Client, request.Marks);
             _ = status == NfsStatus.Ok ? await state.Rights.GrantAsync(compound.Client, request.Marks) : default;
             return status;
         }
@@ -219,11 +238,27 @@ internal sealed class OpenOperations(ExportedFiles files, Nfs4State state)
             : !isAllowed ? NfsStatus.Access
             : client.IsGone ? NfsStatus.BadSession
             : state.Opens.Find(target.Handle)?.Allows(request.Access, request.Denies, own) == false
+            && RivalsOf(client, request, target.Handle).Any()
                 ? (request.IsReclaim ? NfsStatus.ReclaimConflict : NfsStatus.ShareDenied)
             : own is null && !state.Opens.HasRoomFor(client, state.Opens.Find(target.Handle)?.Opens.Count ?? 0)
                 ? NfsStatus.NoSpace
             : NfsStatus.Ok;
     }
+
+    // What a client that has come through another front reclaims from itself.
+    private List<OpenState> EarlierOpens(Nfs4Client client, OpenRequest request, FileHandle file) =>
+        request.IsReclaim && !client.HasReclaimed && state.Opens.Find(file) is { } open
+            ? open.EarlierOpens(client, request.Owner)
+            : s_none;
+
+    private IEnumerable<Nfs4Client> RivalsOf(Nfs4Client client, OpenRequest request, FileHandle file) =>
+        state
+            .Opens.Find(file)!
+            .Rivals(
+                request.Access,
+                request.Denies,
+                [state.Opens.Find(file, client, request.Owner), .. EarlierOpens(client, request, file)]
+            );
 
     private readonly record struct Target(FileHandle Handle, Inode File, FileChange? Directory, bool IsNew);
 }

@@ -50,7 +50,7 @@ internal sealed record OpenRequest(OpenModes Access, OpenModes Denies, string Ow
     public static string ReadOwner(XdrReader from)
     {
         from.ReadUInt64();
-        return Encoding.Latin1.GetString(from.ReadOpaque(ClientOperations.LongestOwner).Span);
+        return Encoding.Latin1.GetString(from.ReadOpaque(ClientOwner.LongestName).Span);
     }
 
     /// <summary>Reads the modes of OPEN or OPEN_DOWNGRADE, and says whether they are valid.</summary>

@@ -4,9 +4,18 @@ namespace Storage.Nfs;
 
 /// <summary>The operations on sessions. A session has no back channel, because the server gives no delegations. Any
 /// admitted connection may carry its requests.</summary>
-internal sealed class SessionOperations(Nfs4State state, RepeatedOperations repeated)
+/// <param name="state">The clients.</param>
+/// <param name="hasRunBefore">Says whether a request of an unknown session is answered nevertheless.</param>
+internal sealed class SessionOperations(ClientKeeper state, Func<Compound, ValueTask<bool>> hasRunBefore)
 {
-    private const int MostSessions = 8;
+    public const int MostSessions = 8;
+
+    /// <summary>The bytes of SEQUENCE with its arguments.</summary>
+    public const int SequenceBytes = 36;
+
+    /// <summary>The bytes of the results of a SEQUENCE that has succeeded.</summary>
+    public const int ResultBytes = 36;
+
     private const uint KnownFlags = 0x7;
     private const uint ForeChannel = 0x1;
 
@@ -22,7 +31,7 @@ internal sealed class SessionOperations(Nfs4State state, RepeatedOperations repe
         (ulong id, uint sequence, uint flags) = (from.ReadUInt64(), from.ReadUInt32(), from.ReadUInt32());
         (ChannelLimits fore, ChannelLimits back) = (ChannelLimits.Negotiate(from), ChannelLimits.Negotiate(from));
         SkipCallbacks(from);
-        if (state.Clients.Find(id) is not { } client)
+        if (state.Clients.Find(id) is not { Introduction: null } client)
         {
             return NfsStatus.StaleClientId;
         }
@@ -51,7 +60,8 @@ internal sealed class SessionOperations(Nfs4State state, RepeatedOperations repe
             XdrMark start = compound.Reply.Mark;
             fore.Write(session.WriteId(compound.Reply).Write(sequence).Write(0));
             back.Write(compound.Reply);
-            (client.LastSession, client.Silence) = ((sequence, compound.Reply.Since(start).ToArray()), TimeSpan.Zero);
+            client.LastSession = (sequence, compound.Reply.Since(start).ToArray());
+            client.Renew(compound.Call.Connection);
             if (!client.IsConfirmed)
             {
                 state.Confirm(client);
@@ -78,7 +88,6 @@ internal sealed class SessionOperations(Nfs4State state, RepeatedOperations repe
 
     public async ValueTask<NfsStatus> SequenceAsync(Compound compound)
     {
-        const int ResultBytes = 36;
         XdrReader from = compound.Arguments;
         (ulong client, ulong number) = (from.ReadUInt64(), from.ReadUInt64());
         Nfs4Session? session = state.Clients.FindSession(client, number);
@@ -92,8 +101,13 @@ internal sealed class SessionOperations(Nfs4State state, RepeatedOperations repe
         // Only a reply that is kept could be taken for that of another request.
         CallDigest digest = isCached ? CallDigest.Of(compound.Caller, from) : default;
         compound.Key = digest.ToKey(number, ((ulong)sequence << 32) | (index << 8));
-        if (session is null && isCached && await repeated.HasRunAsync(compound))
+        if (session is null && isCached && await hasRunBefore(compound))
         {
+            if (compound.IsPassedOn)
+            {
+                return NfsStatus.Ok;
+            }
+
             compound.HasRunBefore = true;
             compound.Reply.WriteHyper(client).WriteHyper(number).Write(sequence).Write(index);
             compound.Reply.Write(highestUsed).Write(highestUsed).Write(0);
@@ -120,6 +134,7 @@ internal sealed class SessionOperations(Nfs4State state, RepeatedOperations repe
             await slot.Ended;
         }
 
+        IntroducedClient? way = session.Client.Introduction;
         if (sequence == slot.Sequence && slot.Reply is not null)
         {
             if (slot.Reply.Length > 0 && digest != slot.Digest)
@@ -129,9 +144,15 @@ internal sealed class SessionOperations(Nfs4State state, RepeatedOperations repe
 
             compound.Replay = slot.Reply;
         }
-        else if (sequence == slot.Sequence + 1 && !slot.IsBusy)
+        else if (way is not null && (session.IsRetired || !way.Connections.Contains(compound.Call.Connection)))
         {
-            slot.Begin(session.Client, digest);
+            // The first try may still lie at another front, and must not run after this answer.
+            session.IsRetired = true;
+            return NfsStatus.BadSession;
+        }
+        else if (!slot.IsBusy && (sequence == slot.Sequence + 1 || (way is not null && slot.IsBehind(sequence))))
+        {
+            slot.Begin(session.Client, sequence, digest);
             (compound.Slot, compound.IsCached) = (slot, isCached);
         }
         else
@@ -139,7 +160,8 @@ internal sealed class SessionOperations(Nfs4State state, RepeatedOperations repe
             return slot.IsBusy && sequence == slot.Sequence + 1 ? NfsStatus.Delay : NfsStatus.SequenceMisordered;
         }
 
-        (compound.Session, session.Client.Silence) = (session, TimeSpan.Zero);
+        compound.Session = session;
+        session.Client.Renew(compound.Call.Connection);
         uint highest = session.Limits.Slots - 1;
         session.WriteId(compound.Reply).Write(sequence).Write(index).Write(highest).Write(highest).Write(0);
         return NfsStatus.Ok;

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using Storage.Files;
+using Storage.Gateway;
 
 namespace Storage.Nfs;
 
@@ -7,20 +8,38 @@ namespace Storage.Nfs;
 /// <param name="Host">The client's machine. It tells clients apart that have the same name.</param>
 /// <param name="IsReadOnly">It may change nothing.</param>
 /// <param name="AllowsRoot">Its root is not treated as <c>nobody</c>.</param>
-public sealed record ShareGrant(string Host, bool IsReadOnly, bool AllowsRoot);
+public sealed record ShareGrant(string Host, bool IsReadOnly, bool AllowsRoot)
+{
+    /// <summary>The share's UUID if the connection comes from an <see cref="NfsFront"/>, which finds the share by
+    /// that end of each handle; null otherwise.</summary>
+    public Guid? BehindFront { get; init; }
+
+    /// <summary>What a connection may do that was admitted with a request.</summary>
+    public static ShareGrant Of(RelayRequest request) =>
+        new(request.Host, request.IsReadOnly, request.AllowsRoot)
+        {
+            BehindFront = request.IsOfFront ? request.Share : null,
+        };
+}
 
 /// <summary>What a server knows of one connection.</summary>
-public sealed class NfsConnection
+public class NfsConnection
 {
     internal NfsConnection(ShareGrant grant) => (Grant, HostHash) = (grant, Nfs4Client.HashOf(grant.Host));
 
     /// <summary>What it may do.</summary>
     public ShareGrant Grant { get; }
 
+    /// <summary>Whether it has ended.</summary>
+    public bool IsClosed { get; private set; }
+
     internal ulong HostHash { get; }
 
     /// <summary>The number of its last change by NFS 3, or of the server's last one before it began.</summary>
     internal long LastChange { get; set; }
+
+    /// <summary>Tells the server that the connection has ended.</summary>
+    public virtual void OnClosed() => IsClosed = true;
 }
 
 /// <summary>One call of a procedure (RFC 5531), behind its header.</summary>

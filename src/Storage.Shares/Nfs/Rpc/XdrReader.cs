@@ -15,6 +15,12 @@ public sealed class XdrReader(BufferSegment bytes)
     /// <summary>All bytes.</summary>
     public BufferSegment Bytes => bytes;
 
+    /// <summary>The bytes that were not read yet.</summary>
+    public BufferSegment Rest => bytes.Slice(Position, bytes.Length - Position);
+
+    /// <summary>Makes a reader that looks ahead, and leaves this one where it is.</summary>
+    public XdrReader Peek() => new(Rest);
+
     /// <summary>Reads an unsigned int.</summary>
     public uint ReadUInt32() => BinaryPrimitives.ReadUInt32BigEndian(ReadFixed(sizeof(uint)).Span);
 

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using Storage.Block;
 using Storage.Files;
+using Storage.Reactor;
 using Storage.Reactor.Sockets;
 
 namespace Storage.Nfs;
@@ -71,6 +72,22 @@ public sealed class XdrWriter : IDisposable
         Reserve(-content.Length & 3).Clear();
     }
 
+    /// <summary>Writes a whole message of another server. Only the beginning of a long one is copied, and the
+    /// writer takes a reference of its own to the rest.</summary>
+    public void WriteMessage(BufferSegment message)
+    {
+        const int LongestCopy = 4096;
+        int copied = Math.Min(message.Length, LongestCopy);
+        message.Span[..copied].CopyTo(Reserve(copied));
+        if (copied < message.Length)
+        {
+            var rest = new FileContent();
+            rest.Add(new VolumePiece(message.Slice(copied, message.Length - copied), message.Length - copied));
+            _contents.Add((_position, rest));
+            _contentBytes += rest.Length;
+        }
+    }
+
     /// <summary>Replaces the unsigned int that was written at a place.</summary>
     public void Patch(XdrMark mark, uint value) =>
         BinaryPrimitives.WriteUInt32BigEndian(_bytes.AsSpan(mark.Position), value);
@@ -105,6 +122,14 @@ public sealed class XdrWriter : IDisposable
 
         _bytes.AsSpan(from.._position).CopyTo(message.AsSpan(to));
         return message;
+    }
+
+    /// <summary>Copies the whole message into a buffer, which the caller releases.</summary>
+    public BufferSegment ToBuffer()
+    {
+        BufferSegment copy = BufferPool.Shared.Rent(Math.Max(1, Length)).Slice(0, Length);
+        ToArray().CopyTo(copy.Span);
+        return copy;
     }
 
     /// <summary>Sends the message as one record (RFC 5531, section 11).</summary>

@@ -7,12 +7,11 @@ namespace Storage.Nfs;
 /// list of them.</summary>
 internal static class MountService
 {
+    public const uint Mount = 1;
+    public const uint Dump = 2;
+    public const uint Export = 5;
     public const uint LastProcedure = Export;
-
-    private const uint Mount = 1;
-    private const uint Dump = 2;
-    private const uint Export = 5;
-    private const int LongestPath = 1024;
+    public const int LongestPath = 1024;
 
     public static async ValueTask RunAsync(ExportedFiles files, RpcCall call)
     {
@@ -29,7 +28,7 @@ internal static class MountService
                 call.Reply.Write((int)found.Error);
                 if (found.IsOk)
                 {
-                    found.Value.Handle.Write(call.Reply, files.Incarnation);
+                    found.Value.Handle.Write(call.Reply, files.Incarnation, call.Grant);
                     call.Reply.Write(1).Write(1); // one flavor, AUTH_SYS
                 }
 

@@ -69,7 +69,7 @@ internal sealed class Nfs3Changes(ExportedFiles files)
             (created, file) = (created with { Error = cut.Error }, cut.Value.After);
         }
 
-        new FileHandle(0, file.Number).Write(call.Reply.Write(true), files.Incarnation);
+        new FileHandle(0, file.Number).Write(call.Reply.Write(true), files.Incarnation, call.Grant);
         Nfs3Attributes.Write(call.Reply.Write(true), files.Incarnation, snapshot: 0, file);
         Nfs3Attributes.Write(call.Reply, files.Incarnation, created.Value.Directory);
         return created.Status;

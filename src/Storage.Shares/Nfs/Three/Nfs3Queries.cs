@@ -70,7 +70,7 @@ internal sealed class Nfs3Queries(ExportedFiles files)
     {
         FileResult<HandledFile> found = await files.LookUpAsync(call.Caller, directory, call.Arguments.ReadBytes());
         (FileHandle handle, Inode file) = found.Value;
-        handle.Write(call.Reply, files.Incarnation);
+        handle.Write(call.Reply, files.Incarnation, call.Grant);
         Nfs3Attributes.Write(call.Reply.Write(true), files.Incarnation, handle.Snapshot, file);
         call.Reply.Write(false);
         return found.Status;
@@ -139,7 +139,7 @@ internal sealed class Nfs3Queries(ExportedFiles files)
             if (isPlus && file is var (handle, inode))
             {
                 Nfs3Attributes.Write(reply.Write(true), files.Incarnation, handle.Snapshot, inode);
-                handle.Write(reply.Write(true), files.Incarnation);
+                handle.Write(reply.Write(true), files.Incarnation, call.Grant);
             }
             else if (isPlus)
             {

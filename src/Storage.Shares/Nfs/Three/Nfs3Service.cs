@@ -40,6 +40,10 @@ internal sealed class Nfs3Service(ExportedFiles files, RecentChanges recent)
             ? recent.RunOnceAsync(call, AnswerAsync, _repeat)
             : AnswerAsync(call);
 
+    /// <summary>Writes the results of a call that has failed.</summary>
+    public static void Refuse(RpcCall call, NfsStatus status) =>
+        call.Reply.Write((int)status).WriteFixed(new byte[sizeof(uint) * OptionalsOf((Nfs3Procedure)call.Procedure)]);
+
     // The attributes that a refusal may carry, and that it leaves out.
     private static int OptionalsOf(Nfs3Procedure procedure) =>
         procedure switch
@@ -60,7 +64,7 @@ internal sealed class Nfs3Service(ExportedFiles files, RecentChanges recent)
         XdrWriter reply = call.Reply.Write((int)NfsStatus.Ok);
         if (procedure is >= Nfs3Procedure.Create and <= Nfs3Procedure.MakeNode)
         {
-            new FileHandle(0, file).Write(reply.Write(true), incarnation);
+            new FileHandle(0, file).Write(reply.Write(true), incarnation, call.Grant);
             reply.Write(false);
         }
 
@@ -82,7 +86,7 @@ internal sealed class Nfs3Service(ExportedFiles files, RecentChanges recent)
         if (status != NfsStatus.Ok)
         {
             call.Reply.Rewind(start);
-            call.Reply.Write((int)status).WriteFixed(new byte[sizeof(uint) * OptionalsOf(procedure)]);
+            Refuse(call, status);
         }
     }
 

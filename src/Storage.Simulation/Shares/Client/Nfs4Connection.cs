@@ -18,11 +18,16 @@ public sealed class Nfs4Connection(NfsTransport transport, TimeProvider time, st
     private const int Slots = 64;
 
     private uint _lastCall;
+    private ulong _reclaimedAs;
     private Session? _session;
     private Task? _recovery;
 
     /// <summary>The id of the user and of its group in further calls.</summary>
     public uint User { get; set; }
+
+    /// <summary>Waits for the replies of a lost session before it reclaims, as Linux does. Behind a front a request can
+    /// succeed although another one has found its session gone, and the client has to know what it holds.</summary>
+    public bool Drains { get; init; }
 
     /// <summary>Reclaims state in a new session, by <see cref="ReclaimAsync"/>.</summary>
     public Func<Task>? Reclaim { get; set; }
@@ -62,7 +67,17 @@ public sealed class Nfs4Connection(NfsTransport transport, TimeProvider time, st
     }
 
     /// <summary>Sends operations within <see cref="Reclaim"/>.</summary>
-    public Task<Nfs4Reply> ReclaimAsync(Action<Nfs4Request> build) => SendAsync(_session!, build, isCached: true);
+    public async Task<Nfs4Reply> ReclaimAsync(Action<Nfs4Request> build)
+    {
+        Nfs4Reply reply;
+        while ((reply = await SendAsync(_session!, build, isCached: true)).Status == NfsStatus.Delay)
+        {
+            reply.Dispose();
+            await Task.Delay(TimeSpan.FromMilliseconds(100), time);
+        }
+
+        return reply;
+    }
 
     private async Task<Nfs4Reply> SendAsync(Session session, Action<Nfs4Request> build, bool isCached)
     {
@@ -94,13 +109,25 @@ public sealed class Nfs4Connection(NfsTransport transport, TimeProvider time, st
     // A server may end at any step. Then the caller finds the session lost, and begins anew.
     private async Task RecoverAsync()
     {
+        for (bool isBusy = Drains; isBusy; await Task.Delay(TimeSpan.FromMilliseconds(1), time))
+        {
+            isBusy = _session is { Free.Count: < Slots };
+        }
+
         try
         {
             _session = await CreateSessionAsync();
+            ulong client = BitConverter.ToUInt64(_session.Id);
+            if (client == _reclaimedAs)
+            {
+                return; // the server has kept the client, and only the session was gone
+            }
+
             await (Reclaim?.Invoke() ?? Task.CompletedTask);
             using Nfs4Reply completed = await ReclaimAsync(request =>
                 request.Add(Nfs4Operation.ReclaimComplete).Write(false)
             );
+            _reclaimedAs = completed.Status == NfsStatus.BadSession ? _reclaimedAs : client;
         }
         catch (Nfs4Exception e) when (e.Status is NfsStatus.StaleClientId or NfsStatus.BadSession)
         {

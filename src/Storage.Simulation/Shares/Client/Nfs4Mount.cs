@@ -35,16 +35,25 @@ public sealed class Nfs4Mount
 
     private readonly List<MountedFile> _open = [];
     private int _owners;
+    private byte[]? _root;
 
     /// <summary>Uses a session.</summary>
     public Nfs4Mount(Nfs4Connection connection)
     {
         Connection = connection;
-        connection.Reclaim = ReclaimAsync;
+        Func<Task>? ofOthers = connection.Reclaim; // a machine has one session for all that it mounts from a server
+        connection.Reclaim = async () =>
+        {
+            await (ofOthers?.Invoke() ?? Task.CompletedTask);
+            await ReclaimAsync();
+        };
     }
 
     /// <summary>Its session, for other operations.</summary>
     public Nfs4Connection Connection { get; }
+
+    /// <summary>The path of its root on the server, as in <c>pool/team</c>; empty for the server's root.</summary>
+    public string Path { get; init; } = "";
 
     /// <summary>Opens a file under an owner of its own.</summary>
     /// <param name="directory">Its directory.</param>
@@ -60,6 +69,7 @@ public sealed class Nfs4Mount
         int denies = 0
     )
     {
+        directory ??= await FindRootAsync();
         (int, int, byte[]) wanted = (access, denies, BitConverter.GetBytes(++_owners));
         using Nfs4Reply reply = await Connection.RunAsync(request =>
         {
@@ -152,6 +162,7 @@ public sealed class Nfs4Mount
     /// <summary>Creates a directory that everybody may write, unless it exists, and returns its handle.</summary>
     public async Task<byte[]> MakeDirectoryAsync(byte[]? directory, string name)
     {
+        directory ??= await FindRootAsync();
         using Nfs4Reply reply = await Connection.RunAsync(request =>
             WriteMode(
                 request.Put(directory).Add(Nfs4Operation.Create).Write(2).WriteOpaque(Encoding.UTF8.GetBytes(name)),
@@ -163,23 +174,19 @@ public sealed class Nfs4Mount
     }
 
     /// <summary>Finds the handle of a name.</summary>
-    public async Task<byte[]> LookUpAsync(byte[]? directory, string name)
-    {
-        using Nfs4Reply reply = await Connection.RunAsync(request =>
-        {
-            request.Put(directory).Add(Nfs4Operation.LookUp, name);
-            request.Add(Nfs4Operation.GetHandle);
-        });
-        return reply.Skip(Nfs4Operation.GetHandle).ReadBytes();
-    }
+    public async Task<byte[]> LookUpAsync(byte[]? directory, string name) =>
+        await WalkAsync(directory ?? await FindRootAsync(), name);
 
     /// <summary>Removes a name.</summary>
-    public Task RemoveAsync(byte[]? directory, string name) =>
-        RunAsync(directory, Nfs4Operation.Remove, to => to.WriteOpaque(Encoding.UTF8.GetBytes(name)));
+    public async Task RemoveAsync(byte[]? directory, string name) =>
+        await RunAsync(directory ?? await FindRootAsync(), Nfs4Operation.Remove, to =>
+            to.WriteOpaque(Encoding.UTF8.GetBytes(name))
+        );
 
     /// <summary>Renames a file within its directory.</summary>
     public async Task RenameAsync(byte[]? directory, string name, string newName)
     {
+        directory ??= await FindRootAsync();
         using Nfs4Reply reply = await Connection.RunAsync(request =>
         {
             request.Put(directory).Add(Nfs4Operation.SaveHandle);
@@ -193,6 +200,7 @@ public sealed class Nfs4Mount
     {
         const uint SizeHandleAndId = (1 << 4) | (1 << 19) | (1 << 20);
         const uint ModeLinksOwnersAndTimes = 0b11_1010 | (1 << 15) | (1 << 20) | (1 << 21);
+        directory ??= await FindRootAsync();
         var entries = new List<(string, long)>();
         for ((ulong cookie, bool isAtEnd) = (0, false); !isAtEnd; )
         {
@@ -255,6 +263,20 @@ public sealed class Nfs4Mount
             .Write(0)
             .WriteHyper(0)
             .WriteOpaque(file.Wanted.Owner);
+    }
+
+    private async ValueTask<byte[]?> FindRootAsync() =>
+        Path.Length == 0 ? null : _root ??= await WalkAsync(null, Path.Split('/'));
+
+    private async Task<byte[]> WalkAsync(byte[]? directory, params string[] names)
+    {
+        using Nfs4Reply reply = await Connection.RunAsync(request =>
+        {
+            request.Put(directory);
+            Array.ForEach(names, name => request.Add(Nfs4Operation.LookUp, name));
+            request.Add(Nfs4Operation.GetHandle);
+        });
+        return reply.Skip(Nfs4Operation.GetHandle).ReadBytes();
     }
 
     private async Task RunAsync(byte[]? handle, Nfs4Operation operation, Action<XdrWriter> arguments)

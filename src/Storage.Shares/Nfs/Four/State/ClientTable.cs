@@ -2,12 +2,12 @@ using Storage.Invariants;
 
 namespace Storage.Nfs;
 
-/// <summary>The clients of one server. A name has at most one confirmed client and one that is not confirmed yet.
-/// </summary>
-internal sealed class ClientTable(Random random)
+/// <summary>The clients of one server. A name leads to at most one confirmed client and one that is not confirmed yet.
+/// At a front and behind one, it can have further lives.</summary>
+/// <param name="random">Draws ids.</param>
+/// <param name="mostClients">For so many it has room.</param>
+internal sealed class ClientTable(Random random, int mostClients)
 {
-    private const int MostClients = 2000;
-
     // One machine must not keep the others out.
     private const int MostOfHost = 500;
 
@@ -16,11 +16,17 @@ internal sealed class ClientTable(Random random)
 
     public int Count => _byId.Count;
 
+    public bool IsFull => Count >= mostClients;
+
     public IEnumerable<Nfs4Client> All => _byId.Values;
 
     public Nfs4Client? Find(ulong id) => _byId.GetValueOrDefault(id);
 
+    /// <summary>Finds the newest life of a name, without those that fronts have introduced.</summary>
     public Nfs4Client? Find(string name, bool isConfirmed) => _byName.GetValueOrDefault((name, isConfirmed));
+
+    /// <summary>All lives that have a name.</summary>
+    public IEnumerable<Nfs4Client> Named(string name) => All.Where(client => client.Name == name);
 
     /// <summary>Reads a session's id, and finds the session.</summary>
     public Nfs4Session? ReadSession(XdrReader from) => FindSession(from.ReadUInt64(), from.ReadUInt64());
@@ -28,43 +34,63 @@ internal sealed class ClientTable(Random random)
     public Nfs4Session? FindSession(ulong client, ulong number) =>
         Find(client)?.Sessions.Find(session => session.Number == number);
 
-    /// <summary>Adds a client that is not confirmed, in place of an earlier such one; null if there are too many.
-    /// </summary>
-    public Nfs4Client? TryAdd(string name, ulong verifier, uint user, string host)
+    /// <summary>Whether another client may be added, or would take the place of one that is not confirmed.</summary>
+    public bool HasRoomFor(string name, string host) =>
+        Find(name, isConfirmed: false)?.Host == host
+        || (!IsFull && All.Count(other => other.Host == host) < MostOfHost);
+
+    /// <summary>Adds a client that is not confirmed, in place of an earlier such one.</summary>
+    public Nfs4Client Add(ClientOwner owner, uint user, string host, TimeSpan lease)
     {
-        if (Find(name, isConfirmed: false) is { } earlier)
+        if (Find(owner.Name, isConfirmed: false) is { } earlier)
         {
             Remove(earlier);
         }
 
-        if (Count >= MostClients || All.Count(other => other.Host == host) >= MostOfHost)
-        {
-            return null;
-        }
-
         // Ids are drawn, so that those of an earlier server are unknown here, and no client can guess another's.
-        var client = new Nfs4Client(DrawNumber(), name, verifier, user, host);
+        var client = new Nfs4Client(DrawNumber(), owner, user, host, lease);
         _byId.Add(client.Id, client);
-        _byName.Add((name, false), client);
+        _byName.Add((owner.Name, false), client);
         return client;
     }
 
-    /// <summary>Confirms a client. An earlier life of it must have been removed.</summary>
+    /// <summary>Adds a client that a front has confirmed, under the id that it has there.</summary>
+    public Nfs4Client Add(ClientIntroduction told, string host)
+    {
+        if (Find(told.Owner.Name, isConfirmed: false) is { } earlier)
+        {
+            Remove(earlier);
+        }
+
+        var client = new Nfs4Client(told.Id, told.Owner, user: 0, host, told.Lease)
+        {
+            IsConfirmed = true,
+            Introduction = new IntroducedClient(DrawNumber()),
+        };
+        _byId.Add(client.Id, client);
+        return client;
+    }
+
+    /// <summary>Confirms a client. Its name leads to it from now on.</summary>
     public void Confirm(Nfs4Client client)
     {
         Invariant.Holds(Find(client.Name, isConfirmed: false) == client);
-        Invariant.Holds(Find(client.Name, isConfirmed: true) is null);
+        Invariant.Holds((Find(client.Name, isConfirmed: true)?.Verifier ?? client.Verifier) == client.Verifier);
         _byName.Remove((client.Name, false));
         client.IsConfirmed = true;
-        _byName.Add((client.Name, true), client);
+        _byName[(client.Name, true)] = client;
     }
 
     /// <summary>Ends a client's sessions. Its opens and locks stay until the caller frees them.</summary>
     public void Remove(Nfs4Client client)
     {
+        Invariant.Holds(!client.IsGone);
         client.IsGone = true;
         _byId.Remove(client.Id);
-        _byName.Remove((client.Name, client.IsConfirmed));
+        if (Find(client.Name, client.IsConfirmed) == client)
+        {
+            _byName.Remove((client.Name, client.IsConfirmed));
+        }
     }
 
     public ulong DrawNumber() => (ulong)random.NextInt64(1, long.MaxValue);

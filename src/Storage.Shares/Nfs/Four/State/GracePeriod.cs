@@ -41,7 +41,8 @@ internal sealed class GracePeriod(IReadOnlyDictionary<string, ReclaimRight> reco
     {
         if (IsOver || client.HasReclaimed || !_missing.TryGetValue(client.Name, out ReclaimRight had))
         {
-            return NfsStatus.NoGrace;
+            // After NO_GRACE Linux gives up all its other reclaims, which behind a front concern other shares too.
+            return client.Introduction is null || client.HasReclaimed ? NfsStatus.NoGrace : NfsStatus.ReclaimBad;
         }
 
         _reclaimedAt = _passed;

@@ -4,29 +4,50 @@ using System.Text;
 
 namespace Storage.Nfs;
 
-/// <summary>One life of a client of NFS 4, from its EXCHANGE_ID until it restarts, leaves or lets its lease run out.
-/// </summary>
+/// <summary>One life of a client of NFS 4, from its EXCHANGE_ID until it restarts, leaves or is expelled.</summary>
 /// <param name="id">The client's id.</param>
-/// <param name="name">A hash of the name that the client keeps across its restarts.</param>
-/// <param name="verifier">Differs for each start of the client.</param>
-/// <param name="user">The user who has introduced it.</param>
+/// <param name="owner">What it calls itself.</param>
+/// <param name="user">The user who has made it known.</param>
 /// <param name="host">The machine from which it came.</param>
-internal sealed class Nfs4Client(ulong id, string name, ulong verifier, uint user, string host)
+/// <param name="lease">For how long it was told that it may be silent.</param>
+internal sealed class Nfs4Client(ulong id, ClientOwner owner, uint user, string host, TimeSpan lease)
 {
     private const int OwnBytes = 1024;
     private const int BytesOfRange = 64;
 
+    // A client renews its lease well before the end, but its request may be on its way.
+    private static readonly TimeSpan s_slack = TimeSpan.FromSeconds(2);
+
     public ulong Id => id;
 
-    public string Name => name;
+    public ClientOwner Owner => owner;
 
-    public ulong Verifier => verifier;
+    public string Name => owner.Name;
+
+    public ulong Verifier => owner.Verifier;
+
+    public TimeSpan Lease => lease;
 
     public uint User => user;
 
     public string Host => host;
 
     public ulong HostHash { get; } = HashOf(host);
+
+    /// <summary>How it comes if it uses a front; null if it speaks to this server itself.</summary>
+    public IntroducedClient? Introduction { get; init; }
+
+    /// <summary>Its earlier lives from which it has reclaimed state. They end when it has reclaimed all.</summary>
+    public HashSet<Nfs4Client> Donors { get; } = [];
+
+    /// <summary>The connection on which it was last heard.</summary>
+    public NfsConnection? Connection { get; private set; }
+
+    /// <summary>How often it was heard.</summary>
+    public long Renewals { get; private set; }
+
+    /// <summary>A namesake that wants its place, and its <see cref="Renewals"/> when that one first asked.</summary>
+    public (ulong Verifier, long Renewals)? Contest { get; set; }
 
     /// <summary>It has created a session.</summary>
     public bool IsConfirmed { get; set; }
@@ -42,6 +63,9 @@ internal sealed class Nfs4Client(ulong id, string name, ulong verifier, uint use
 
     /// <summary>For how long the server could have heard it and did not.</summary>
     public TimeSpan Silence { get; set; }
+
+    /// <summary>It has been silent for longer than its lease.</summary>
+    public bool HasExpired => Silence > lease + s_slack;
 
     /// <summary>Its requests under way. It cannot renew its lease while the server holds them up.</summary>
     public int Requests { get; set; }
@@ -66,8 +90,28 @@ internal sealed class Nfs4Client(ulong id, string name, ulong verifier, uint use
     public long Bytes =>
         OwnBytes + ((long)Ranges * BytesOfRange) + Sessions.Sum(one => (long)one.Limits.Slots * one.Limits.CachedBytes);
 
+    /// <summary>Its opens and locks, in words.</summary>
+    public string Holdings => $"its open files ({States.Values.OfType<OpenState>().Count()}) and locks ({Ranges})";
+
     public static ulong HashOf(string host) =>
         BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(host)));
+
+    /// <summary>Names it for people. On loopback, a number of its gateway follows the address in
+    /// <see cref="Host"/>.</summary>
+    public override string ToString() => $"client '{owner.Label}' at {host.Split(' ')[0]}";
+
+    /// <summary>It has been heard.</summary>
+    public void Renew(NfsConnection connection) =>
+        (Silence, Connection, Renewals) = (TimeSpan.Zero, connection, Renewals + 1);
+
+    /// <summary>Lets its lease run.</summary>
+    public void Tick(TimeSpan passed) =>
+        (WasAnswered, Silence) = (false, Requests > 0 ? TimeSpan.Zero : Silence + passed);
+
+    /// <summary>Whether another client is a life of this one that has lost nothing, on a machine that has not
+    /// restarted since.</summary>
+    public bool IsHeirOf(Nfs4Client other) =>
+        other != this && !other.IsGone && Introduction is not null && other.Owner == owner;
 
     /// <summary>Finds one of its states.</summary>
     /// <param name="stateId">What the client has sent.</param>

@@ -49,6 +49,9 @@ internal sealed class Nfs4Session(Nfs4Client client, ulong number, ChannelLimits
 
     public ChannelLimits Limits => limits;
 
+    /// <summary>Its client was told that it is gone, and so sends its requests again in another one.</summary>
+    public bool IsRetired { get; set; }
+
     public SessionSlot?[] Slots { get; } = new SessionSlot?[limits.Slots];
 
     public XdrWriter WriteId(XdrWriter to) => to.WriteHyper(client.Id).WriteHyper(number);
@@ -57,6 +60,9 @@ internal sealed class Nfs4Session(Nfs4Client client, ulong number, ChannelLimits
 /// <summary>Carries one request of a session at a time.</summary>
 internal sealed class SessionSlot
 {
+    // No copy of a request arrives after so many later ones in its slot.
+    private const uint LatestDuplicate = 1 << 20;
+
     private TaskCompletionSource? _ended;
 
     /// <summary>The number of its last request.</summary>
@@ -71,14 +77,20 @@ internal sealed class SessionSlot
 
     public bool IsBusy { get; private set; }
 
+    /// <summary>The last try of a request has ended without a reply, so it may have run.</summary>
+    public bool IsInDoubt { get; private set; }
+
     /// <summary>Completes when the request under way has ended.</summary>
     public Task Ended => (_ended ??= new()).Task;
 
-    public void Begin(Nfs4Client client, CallDigest digest)
+    /// <summary>Whether a number is that of a new request, if requests to other shares have used the numbers between.
+    /// Those may be more than half of all numbers.</summary>
+    public bool IsBehind(uint sequence) => Reply is null || Sequence - sequence > LatestDuplicate;
+
+    public void Begin(Nfs4Client client, uint sequence, CallDigest digest)
     {
         Invariant.Holds(!IsBusy);
-        (IsBusy, Digest) = (true, digest);
-        Sequence++;
+        (IsBusy, Sequence, Digest) = (true, sequence, digest);
         client.Requests++;
     }
 
@@ -90,6 +102,7 @@ internal sealed class SessionSlot
         Invariant.Holds(IsBusy);
         Invariant.Holds(client.Requests > 0);
         (IsBusy, Reply, Sequence) = (false, reply, reply is null ? Sequence - 1 : Sequence);
+        IsInDoubt = reply is null;
         (client.Requests, client.Silence, client.WasAnswered) = (client.Requests - 1, TimeSpan.Zero, true);
         (TaskCompletionSource? ended, _ended) = (_ended, null);
         ended?.SetResult();

@@ -43,6 +43,9 @@ internal sealed class OpenState(Nfs4Client client, OpenFile file, string owner) 
     public OpenModes Denies { get; set; }
 
     public List<LockState> Locks { get; } = [];
+
+    public bool ConflictsWith(OpenModes access, OpenModes denies) =>
+        ((Denies & access) | (Access & denies)) != OpenModes.None;
 }
 
 /// <summary>Stands for the ranges that one owner has locked under an open.</summary>
@@ -58,6 +61,8 @@ internal sealed class LockState(OpenState open, string owner) : HeldState(open.C
 internal readonly record struct LockedRange(ulong First, ulong Last, bool IsExclusive)
 {
     public bool Overlaps(LockedRange other) => First <= other.Last && other.First <= Last;
+
+    public bool ConflictsWith(LockedRange other) => Overlaps(other) && (IsExclusive || other.IsExclusive);
 }
 
 /// <summary>A file that clients have open, with its locks.</summary>
@@ -73,7 +78,27 @@ internal sealed class OpenFile(FileHandle handle)
 
     /// <summary>Whether the opens of others allow an access, and would not be denied what they have.</summary>
     public bool Allows(OpenModes access, OpenModes denies, OpenState? own) =>
-        !Opens.Exists(other => other != own && ((other.Denies & access) | (other.Access & denies)) != OpenModes.None);
+        !Opens.Exists(other => other != own && other.ConflictsWith(access, denies));
+
+    /// <summary>The clients because of which <see cref="Allows"/> says no.</summary>
+    public IEnumerable<Nfs4Client> Rivals(OpenModes access, OpenModes denies, OpenState?[] own) =>
+        Opens.Where(other => !own.Contains(other) && other.ConflictsWith(access, denies)).Select(other => other.Client);
+
+    /// <summary>The clients whose locks are in the way of an owner.</summary>
+    public IEnumerable<Nfs4Client> Rivals(Nfs4Client client, string owner, LockedRange wanted) =>
+        _ranges
+            .Where(one => one.Range.ConflictsWith(wanted) && !Is(one.Holder, client, owner))
+            .Select(one => one.Holder.Client);
+
+    /// <summary>The opens that an owner has here in its client's earlier lives.</summary>
+    public List<OpenState> EarlierOpens(Nfs4Client heir, string owner) =>
+        Opens.FindAll(open => open.Owner == owner && heir.IsHeirOf(open.Client));
+
+    /// <summary>The states under which an owner has locked a part of a range in its client's earlier lives.</summary>
+    public List<LockState> EarlierLocks(Nfs4Client heir, string owner, LockedRange range) =>
+        _ranges
+            .FindAll(one => one.Range.Overlaps(range) && one.Holder.Owner == owner && heir.IsHeirOf(one.Holder.Client))
+            .ConvertAll(one => one.Holder);
 
     public bool HasLocksOf(LockState holder) => _ranges.Exists(one => one.Holder == holder);
 
@@ -85,11 +110,7 @@ internal sealed class OpenFile(FileHandle handle)
 
     /// <summary>Finds another owner's lock that is in the way.</summary>
     public (LockState Holder, LockedRange Range)? FindConflict(Nfs4Client client, string owner, LockedRange wanted) =>
-        _ranges.FindIndex(one =>
-            one.Range.Overlaps(wanted)
-            && (one.Range.IsExclusive || wanted.IsExclusive)
-            && !Is(one.Holder, client, owner)
-        )
+        _ranges.FindIndex(one => one.Range.ConflictsWith(wanted) && !Is(one.Holder, client, owner))
             is >= 0
                 and var index
             ? _ranges[index]

@@ -24,6 +24,9 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, State
     /// <summary>An estimate of the states' memory, without their ranges.</summary>
     public long Bytes { get; private set; }
 
+    /// <summary>What <see cref="StateId.Server"/> is for its states.</summary>
+    public uint Server => server;
+
     public OpenFile? Find(FileHandle handle) => _open.GetValueOrDefault(handle);
 
     public OpenState? Find(FileHandle handle, Nfs4Client client, string owner) =>

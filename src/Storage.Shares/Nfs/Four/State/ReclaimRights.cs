@@ -7,7 +7,7 @@ namespace Storage.Nfs;
 /// before it gets state, and its record is removed before that state goes to another client. Otherwise it could come
 /// back after a failover, and reclaim a lock that somebody else has held in between (RFC 8881, section 8.4.3).
 /// </summary>
-internal sealed class ReclaimRights(ClientRecords records, List<ClientRecord> stored, TimeSpan lease)
+internal sealed class ReclaimRights(ClientRecords records, List<ClientRecord> stored)
 {
     private readonly Dictionary<string, ReclaimRight> _durable = stored.ToDictionary(
         one => Convert.ToHexString(one.Name),
@@ -20,7 +20,7 @@ internal sealed class ReclaimRights(ClientRecords records, List<ClientRecord> st
     /// <summary>Makes sure that a client's record has some marks, and describes the client as it is now.</summary>
     public ValueTask<FileError> GrantAsync(Nfs4Client client, ClientMarks marks)
     {
-        var wanted = new ReclaimRight(marks, client.Verifier, client.HostHash, lease);
+        var wanted = new ReclaimRight(marks, client.Verifier, client.HostHash, client.Lease);
         return !_changing.ContainsKey(client.Name) && Has(client.Name, wanted)
             ? new(FileError.None)
             : new(ChangeAsync(client.Name, wanted));

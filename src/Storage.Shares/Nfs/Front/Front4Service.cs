@@ -1,0 +1,196 @@
+using Code = Storage.Nfs.Nfs4Operation;
+
+namespace Storage.Nfs;
+
+/// <summary>Serves NFS 4 at a front. It answers for sessions and for the folders above the shares, and passes a call on
+/// from the first operation that concerns a share.</summary>
+internal sealed class Front4Service : CompoundRunner
+{
+    // A call that has not run then is refused for now, so that a share without a server does not take all slots.
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(10);
+
+    private readonly NfsFront _front;
+
+    public Front4Service(NfsFront front)
+        : base(front.Clients, front.Map.Fsid.ToByteArray())
+    {
+        _front = front;
+        var folders = new FolderOperations(front);
+        Row sequence = Table[Code.Sequence];
+        Table[Code.Sequence] = new(Needs.Nothing, compound =>
+            compound.Operations == 1 ? RenewAsync(compound, sequence) : sequence.Run(compound)
+        );
+        Add(
+            new()
+            {
+                [Code.PutHandle] = new(Needs.Session, PutAsync),
+                [Code.PutRootHandle] = new(Needs.Session, FolderOperations.PutRoot),
+                [Code.PutPublicHandle] = new(Needs.Session, FolderOperations.PutRoot),
+                [Code.GetHandle] = new(Needs.Handle, FolderOperations.GetHandle),
+                [Code.LookUp] = new(Needs.Handle, compound => LookUpAsync(compound, folders)),
+                [Code.LookUpParent] = new(Needs.Handle, folders.LookUpParentAsync),
+                [Code.SecurityInfo] = new(Needs.Handle, folders.SecurityInfoAsync),
+                [Code.SecurityInfoWithoutName] = new(Needs.Handle, folders.SecurityInfoWithoutNameAsync),
+                [Code.Access] = new(Needs.Handle, folders.Access),
+                [Code.GetAttributes] = new(Needs.Handle, folders.GetAttributes),
+                [Code.ReadDirectory] = new(Needs.Handle, folders.ListAsync),
+                [Code.Open] = new(Needs.Handle, folders.OpenAsync),
+                [Code.TestStateId] = new(Needs.Session, TestStatesAsync),
+                [Code.FreeStateId] = new(Needs.Session, FreeStateAsync),
+            }
+        );
+        foreach (Code code in (Code[])[Code.SetAttributes, Code.Create, Code.Link, Code.Remove, Code.Rename])
+        {
+            Table[code] = new(Needs.Handle, _ => NfsStatus.ReadOnly);
+        }
+    }
+
+    // The session was that of another front, or of a client that has to reclaim. Only the share's server can tell
+    // whether the request has run, and it refuses one that has not.
+    protected override async ValueTask<bool> HasRunBeforeAsync(Compound compound)
+    {
+        XdrReader next = compound.Arguments.Peek();
+        if (
+            compound.Operations < 2
+            || next.ReadUInt32() != (uint)Code.PutHandle
+            || FileHandle.PeekShare(next) is not { } share
+            || FrontConnection.Of(compound.Call).LinkTo(share, out FrontLink link) != NfsStatus.Ok
+        )
+        {
+            return false;
+        }
+
+        await link.WhenReachedAsync();
+        await PassedReply.PassOnAsync(compound, link, entersRoot: false);
+        return true;
+    }
+
+    protected override ValueTask<NfsStatus> RunAsync(Compound compound, int index, Code code)
+    {
+        Row? row = Table.GetValueOrDefault(code);
+        NfsStatus status = JudgePlace(compound, index, code, row?.Needs ?? Needs.Session);
+        return status != NfsStatus.Ok ? new(status)
+            : row is null ? new(NfsStatus.NotSupported)
+            : row.Needs.HasFlag(Needs.Handle) && compound.Handle == default ? new(NfsStatus.NoHandle)
+            : row.Run(compound);
+    }
+
+    // An idle client sends nothing else, and its next renewal may come too late for a share's grace period.
+    private async ValueTask<NfsStatus> RenewAsync(Compound compound, Row sequence)
+    {
+        NfsStatus status = await sequence.Run(compound);
+        if (compound.Slot is not null)
+        {
+            await _front.Clients.RenewAllAsync(compound.Client, compound.Call.Connection, leaves: false);
+        }
+
+        return compound.Session is { Client.IsGone: true } ? NfsStatus.BadSession : status;
+    }
+
+    private ValueTask<NfsStatus> PutAsync(Compound compound) =>
+        FileHandle.PeekShare(compound.Arguments) is { } share
+            ? PassOnAsync(compound, share, entersRoot: false)
+            : new(FolderOperations.Put(compound));
+
+    private async ValueTask<NfsStatus> LookUpAsync(Compound compound, FolderOperations folders)
+    {
+        (NfsStatus status, Guid? share) = await folders.LookUpAsync(compound);
+        return share is null ? status : await PassOnAsync(compound, share.Value, entersRoot: true);
+    }
+
+    // Clients test one state at a time. Those of several shares could not be answered by one server.
+    private ValueTask<NfsStatus> TestStatesAsync(Compound compound)
+    {
+        XdrReader ahead = compound.Arguments.Peek();
+        Guid[] shares =
+        [
+            .. Enumerable
+                .Range(0, ahead.ReadAtMost(OpenOperations.MostTested))
+                .Select(_ => StateId.Read(ahead).Server)
+                .Distinct()
+                .SelectMany(server => SharesOf(compound, server)),
+        ];
+        return shares switch
+        {
+            [] => new(OpenOperations.TestStates(compound)),
+            [var share] => PassOnAsync(compound, share, entersRoot: false),
+            _ => new(NfsStatus.Invalid),
+        };
+    }
+
+    private ValueTask<NfsStatus> FreeStateAsync(Compound compound) =>
+        SharesOf(compound, StateId.Read(compound.Arguments.Peek()).Server).ToArray() is [var share, ..]
+            ? PassOnAsync(compound, share, entersRoot: false)
+            : new(NfsStatus.BadStateId);
+
+    private IEnumerable<Guid> SharesOf(Compound compound, uint server) =>
+        _front
+            .Clients.VisitsOf(compound.Client)
+            .Where(one => server != 0 && one.Server == server)
+            .Select(one => one.Share);
+
+    private async ValueTask<NfsStatus> PassOnAsync(Compound compound, Guid share, bool entersRoot)
+    {
+        NfsStatus status = FrontConnection.Of(compound.Call).LinkTo(share, out FrontLink link);
+        if (status != NfsStatus.Ok)
+        {
+            return status;
+        }
+
+        ShareVisit visit = _front.Clients.Visit(compound.Client, share);
+        bool isNew = !compound.Slot!.IsInDoubt;
+        visit.Calls++;
+        try
+        {
+            using ShareLoads.Turn turn = await _front.Loads.EnterAsync(link, compound.Call, mayRefuse: isNew);
+            status =
+                turn.IsRefused ? NfsStatus.Delay
+                : link.IsReached && visit.IsKnownOn(link) ? NfsStatus.Ok
+                : await ReachAsync(visit, link, isNew);
+            if (status == NfsStatus.Ok)
+            {
+                await PassedReply.PassOnAsync(compound, link, entersRoot);
+            }
+
+            return status;
+        }
+        finally
+        {
+            (visit.Calls, visit.UsedAt) = (visit.Calls - 1, _front.Time.GetTimestamp());
+        }
+    }
+
+    // The call of a client that has ended meanwhile is passed on too: the server answers it if it has run before.
+    private async ValueTask<NfsStatus> ReachAsync(ShareVisit visit, FrontLink link, bool isNew)
+    {
+        for (long began = _front.Time.GetTimestamp(); ; )
+        {
+            if (link.IsReached && (visit.Client.IsGone || visit.IsKnownOn(link)))
+            {
+                return NfsStatus.Ok;
+            }
+
+            NfsStatus status = link.IsReached
+                ? await _front.Clients.IntroduceAsync(visit, link, mayLeave: null)
+                : NfsStatus.Delay;
+            if (status == NfsStatus.ClientIdInUse)
+            {
+                _front.Refused(
+                    link.Grant.Host,
+                    $"another machine uses share {visit.Share} as {visit.Client.Owner.Label}"
+                );
+                return NfsStatus.Access;
+            }
+
+            if (status is not (NfsStatus.Ok or NfsStatus.StaleClientId))
+            {
+                if (isNew && _front.Time.GetElapsedTime(began) > s_patience)
+                {
+                    return NfsStatus.Delay;
+                }
+
+                await link.Changed;
+            }
+        }
+    }
+}
