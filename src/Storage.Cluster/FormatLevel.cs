@@ -247,6 +247,10 @@ public static class FormatLevel
     /// A backup may be restored in place, which they would neither finish nor guard.</summary>
     public const byte RestoredDisks = NamedLosses;
 
+    /// <summary>Shares have version 2 of their format, which older gateways refuse, and their headers tell how full
+    /// they are, which older ones would leave stale.</summary>
+    public const byte RedundantShares = NamedLosses;
+
     /// <summary>A tier on the disks of a slower one keeps only a share of the data; older OSDs would fill it again.
     /// </summary>
     public const byte TierShares = NamedLosses;

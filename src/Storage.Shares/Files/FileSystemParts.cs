@@ -3,6 +3,8 @@ namespace Storage.Files;
 /// <summary>Creates and connects what the operations of one mounted file system share.</summary>
 internal sealed class FileSystemParts
 {
+    private static readonly TimeSpan s_betweenTries = TimeSpan.FromMilliseconds(200);
+
     public FileSystemParts(MetadataStore store)
     {
         Store = store;
@@ -13,6 +15,7 @@ internal sealed class FileSystemParts
         Unmapped = new UnmappedBlocks(store, Allocator);
         Runs = new PageRuns(store, Allocator, Unmapped);
         Reclaimer = new FileReclaimer(store, Inodes, Extents, Unmapped, Locks);
+        Copies = new LeafCopies(store);
         store.Borrow = Runs.BorrowAsync;
         store.CheckpointEnded += Runs.Return.Start;
         Inodes.Orphaned += Reclaimer.Wake;
@@ -38,9 +41,40 @@ internal sealed class FileSystemParts
 
     public FileReclaimer Reclaimer { get; }
 
+    public LeafCopies Copies { get; }
+
     /// <summary>Waits for the space that is being freed in the background. The caller must have no file's
     /// turn.</summary>
-    public Task WhenReclaimedAsync() => Task.WhenAll(Reclaimer.Work.Ended, Unmapped.Retry.Ended, Runs.Return.Ended);
+    public async Task WhenReclaimedAsync()
+    {
+        await Task.WhenAll(Reclaimer.Work.Ended, Unmapped.Retry.Ended, Runs.Return.Ended);
+        await Store.ReleasePagesAsync();
+        await Runs.Return.Ended;
+    }
+
+    /// <summary>Repeats an operation that has found no room, for as long as space is being freed: the caller may just
+    /// have removed files. It does not wait for all of that space. The caller must have no file's turn.</summary>
+    public async ValueTask<FileResult<T>> RetryForRoomAsync<TState, T>(
+        TState state,
+        Func<TState, ValueTask<FileResult<T>>> operation
+    )
+    {
+        Task reclaimed = WhenReclaimedAsync();
+        while (true)
+        {
+            if (!reclaimed.IsCompleted)
+            {
+                await Task.WhenAny(reclaimed, Task.Delay(s_betweenTries, Store.Options.Time));
+            }
+
+            bool isLast = reclaimed.IsCompleted;
+            FileResult<T> result = await operation(state);
+            if (isLast || result.Error != FileError.NoSpace)
+            {
+                return result;
+            }
+        }
+    }
 
     /// <summary>Runs a transaction that may make a file longer, once the file has nothing left beyond its
     /// end.</summary>

@@ -157,9 +157,12 @@ public sealed class InodeAttributes
     {
         if (size < file.Size)
         {
-            ReadOnlySpan<byte> inline = InodeTable.InlineOf(transaction, file);
+            // A file whose data is lost can still be emptied, and so be written anew.
+            ReadOnlySpan<byte> inline = size == 0 ? [] : InodeTable.InlineOf(transaction, file);
             file =
-                size < inline.Length ? InodeTable.WithInline(transaction, file, inline[..(int)size].ToArray()) : file;
+                size == 0 || size < inline.Length
+                    ? InodeTable.WithInline(transaction, file, inline[..(int)size].ToArray())
+                    : file;
             _parts.Extents.EndAt(transaction, file.Number, size);
             if (_parts.Extents.Find(transaction, file.Number, FileExtent.BlocksFor(size)) is not null)
             {

@@ -37,7 +37,14 @@ internal sealed class InodeTable
     }
 
     /// <summary>A file's inline data; empty if it has none.</summary>
+    /// <exception cref="ShareDamagedException">Its page was lost.</exception>
     public static ReadOnlySpan<byte> InlineOf(TreeTransaction transaction, in Inode file) =>
+        FindInline(transaction, file) is var data && data.IsEmpty && file.HasInlineData
+            ? throw new ShareDamagedException($"file {file.Number} has lost its data")
+            : data;
+
+    /// <summary>A file's inline data; empty if it has none, or has lost it.</summary>
+    public static ReadOnlySpan<byte> FindInline(TreeTransaction transaction, in Inode file) =>
         file.HasInlineData && transaction.TryGet(InlineKeyOf(file), out ReadOnlySpan<byte> data) ? data : default;
 
     /// <summary>Replaces a file's inline data. The caller stores the record.</summary>

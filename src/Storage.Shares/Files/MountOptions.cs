@@ -21,6 +21,10 @@ public sealed record MountOptions(TimeProvider Time, Random Random, PageCache Ca
     /// While it does not, they end with the mount.</summary>
     public Func<bool> StoresReceipts { get; init; } = static () => false;
 
+    /// <summary>Says whether the share may go over to version 2 of its format, which older releases refuse. Only that
+    /// one survives the loss of any block of metadata, and can use every free block for its tree.</summary>
+    public Func<bool> MayUpgrade { get; init; } = static () => false;
+
     /// <summary>Hears of each damage that is met.</summary>
     public Action<string> Damaged { get; init; } = static _ => { };
 

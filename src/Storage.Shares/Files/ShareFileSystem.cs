@@ -88,14 +88,31 @@ public sealed class ShareFileSystem : IDisposable
         }
     }
 
+    /// <summary>Reads all that a mount needs, and says how full the share is. It writes nothing. Pages that a server
+    /// reuses meanwhile count as damaged.</summary>
+    /// <exception cref="ShareDamagedException">The volume holds no share, or one that cannot be mounted.</exception>
+    /// <exception cref="ShareStoppedException">The volume is gone, or may no longer be used.</exception>
+    public static async Task<ShareUsage> ProbeAsync(ShareDisk disk, TimeProvider time)
+    {
+        using ShareFileSystem share = await MountAsync(disk, new(time, new(0), new()) { IsReadOnly = true });
+        await share._parts.Store.LoadSpaceAsync();
+        await share._parts.Unmapped.LoadAsync();
+        await share.Clients.ListAsync();
+        return Expect(await share.GetUsageAsync());
+    }
+
     /// <summary>Says how full it is.</summary>
     /// <exception cref="ShareStoppedException">The file system has stopped.</exception>
     public ValueTask<FileResult<ShareUsage>> GetUsageAsync() =>
         _parts.Store.RunAsync<ShareUsage>(transaction =>
         {
             (ShareTotals totals, ShareLayout layout) = (ShareTotals.Read(transaction), _parts.Store.Layout);
-            long total = Math.Max(0, totals.Zones - layout.FirstZone) * layout.ZoneBytes;
-            return new ShareUsage(total, Math.Min(total, totals.FreeBlocks * FileLimits.BlockBytes), totals.Files);
+
+            // A read-only mount cannot take the zones that the volume has gained, but the next server will.
+            long gained = IsReadOnly ? Math.Max(0, (_parts.Store.Disk.Size / layout.ZoneBytes) - totals.Zones) : 0;
+            long total = Math.Max(0, totals.Zones + gained - layout.FirstZone) * layout.ZoneBytes;
+            long free = (totals.FreeBlocks * FileLimits.BlockBytes) + (gained * layout.ZoneBytes);
+            return new ShareUsage(total, Math.Min(total, free), totals.Files);
         });
 
     /// <summary>Ends one hold of a file. A removed file goes with its last hold.</summary>
@@ -113,6 +130,11 @@ public sealed class ShareFileSystem : IDisposable
             _growth.Start();
             _parts.Unmapped.Retry.Start();
             _parts.Reclaimer.Retry();
+            if (_parts.Copies.HasWork)
+            {
+                _parts.Copies.Work.Start();
+            }
+
             _parts.Store.Tick();
         }
     }
@@ -146,7 +168,15 @@ public sealed class ShareFileSystem : IDisposable
             return;
         }
 
-        await store.LoadSpaceAsync();
+        await store.LoadSpaceAsync(
+            (pointer, _, first) =>
+            {
+                if (pointer.Copy == 0 && !TreeKeys.IsApart(first))
+                {
+                    _parts.Copies.Note(first.ToArray());
+                }
+            }
+        );
         await _parts.Unmapped.LoadAsync();
         long stored = Expect(
             await store.RunAsync<long>(transaction =>
@@ -190,6 +220,11 @@ public sealed class ShareFileSystem : IDisposable
             }
         );
         _parts.Runs.TryBorrow(transaction);
+        if (_parts.Store.IsRedundant)
+        {
+            transaction.Then += () => _parts.Store.Tree.AddCopy([]);
+        }
+
         return incarnation;
     }
 

@@ -22,22 +22,12 @@ public sealed class FileSpace
             return FileError.TooLarge;
         }
 
-        await _parts.WhenReclaimedAsync();
-        long end = offset + length;
-        using BlockRangeLocks.Turn turn = _parts.Locks.Enter(use.File, offset, end, isExclusive: true);
-        await turn.Ready;
-        FileResult<long> next = offset / BlockBytes;
-        do
-        {
-            long block = next.Value;
-            next = await _parts.RunUncutAsync(
-                use.File,
-                transaction => Allocate(transaction, use, block, end),
-                isStep: false
-            );
-        } while (next.IsOk && next.Value < FileExtent.BlocksFor(end));
-
-        return next.Error;
+        FileResult<long> result = await AllocateInTurnAsync(use, offset, offset + length);
+        return (
+            result.Error == FileError.NoSpace
+                ? await _parts.RetryForRoomAsync(use, same => AllocateInTurnAsync(same, offset, offset + length))
+                : result
+        ).Error;
     }
 
     /// <summary>Makes a range read as zeroes, and frees its whole blocks. The file's size stays.</summary>
@@ -62,6 +52,24 @@ public sealed class FileSpace
         }
 
         return error;
+    }
+
+    private async ValueTask<FileResult<long>> AllocateInTurnAsync(FileUse use, long offset, long end)
+    {
+        using BlockRangeLocks.Turn turn = _parts.Locks.Enter(use.File, offset, end, isExclusive: true);
+        await turn.Ready;
+        FileResult<long> next = offset / BlockBytes;
+        do
+        {
+            long block = next.Value;
+            next = await _parts.RunUncutAsync(
+                use.File,
+                transaction => Allocate(transaction, use, block, end),
+                isStep: false
+            );
+        } while (next.IsOk && next.Value < FileExtent.BlocksFor(end));
+
+        return next;
     }
 
     private async ValueTask<FileError> ZeroAsync(FileUse use, long offset, long end) =>

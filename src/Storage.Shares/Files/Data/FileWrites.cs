@@ -29,30 +29,12 @@ public sealed class FileWrites
             return FileError.TooLarge;
         }
 
-        for (bool mayWait = true; ; mayWait = false)
-        {
-            FileResult<FileChange> result;
-            using (
-                BlockRangeLocks.Turn turn = _parts.Locks.Enter(
-                    use.File,
-                    offset,
-                    offset + data.Length,
-                    isExclusive: true
-                )
+        FileResult<FileChange> result = await WriteInTurnAsync(use, offset, data);
+        return result.Error == FileError.NoSpace
+            ? await _parts.RetryForRoomAsync((Writes: this, use, offset, data), static call =>
+                call.Writes.WriteInTurnAsync(call.use, call.offset, call.data)
             )
-            {
-                await turn.Ready;
-                result = await WriteLockedAsync(use, offset, data, fillsHoles: true);
-            }
-
-            // The caller may just have removed files to make room.
-            if (result.Error != FileError.NoSpace || !mayWait)
-            {
-                return result;
-            }
-
-            await _parts.WhenReclaimedAsync();
-        }
+            : result;
     }
 
     /// <summary>Writes while the caller has the range's turn.</summary>
@@ -100,6 +82,13 @@ public sealed class FileWrites
         }
 
         return result;
+    }
+
+    private async ValueTask<FileResult<FileChange>> WriteInTurnAsync(FileUse use, long offset, BufferSegment data)
+    {
+        using BlockRangeLocks.Turn turn = _parts.Locks.Enter(use.File, offset, offset + data.Length, isExclusive: true);
+        await turn.Ready;
+        return await WriteLockedAsync(use, offset, data, fillsHoles: true);
     }
 
     private FileResult<FileChange?> Plan(TreeTransaction transaction, Write write)

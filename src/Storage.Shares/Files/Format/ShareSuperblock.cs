@@ -17,8 +17,13 @@ namespace Storage.Files;
 /// </param>
 internal sealed record ShareSuperblock(ShareLayout Layout, ulong Salt)
 {
-    private const uint Version = 1;
+    private const uint FirstVersion = 1;
+    private const uint RedundantVersion = 2;
     private const int ChecksumAt = FileLimits.BlockBytes - sizeof(uint);
+
+    /// <summary>It has version 2. All batches behind the checkpoint have a <see cref="LogParity"/> then, leaves get
+    /// second copies, and pages may be <see cref="ScatteredPage"/>s.</summary>
+    public bool IsRedundant { get; init; }
 
     /// <summary>Counts checkpoints.</summary>
     public long Generation { get; init; }
@@ -46,9 +51,12 @@ internal sealed record ShareSuperblock(ShareLayout Layout, ulong Salt)
             return null;
         }
 
-        if (BinaryPrimitives.ReadUInt32LittleEndian(block[8..]) is not Version and var version)
+        uint version = BinaryPrimitives.ReadUInt32LittleEndian(block[8..]);
+        if (version is not (FirstVersion or RedundantVersion))
         {
-            throw new ShareDamagedException($"its format is {version}, and this release reads format {Version}");
+            throw new ShareDamagedException(
+                $"its format is {version}, and this release reads up to format {RedundantVersion}"
+            );
         }
 
         var layout = new ShareLayout(
@@ -57,6 +65,7 @@ internal sealed record ShareSuperblock(ShareLayout Layout, ulong Salt)
         );
         var found = new ShareSuperblock(layout, BinaryPrimitives.ReadUInt64LittleEndian(block[24..]))
         {
+            IsRedundant = version == RedundantVersion,
             RootLevel = BinaryPrimitives.ReadInt32LittleEndian(block[20..]),
             Log = new(
                 BinaryPrimitives.ReadInt64LittleEndian(block[32..]),
@@ -78,7 +87,7 @@ internal sealed record ShareSuperblock(ShareLayout Layout, ulong Salt)
         var bytes = new byte[FileLimits.BlockBytes];
         Span<byte> block = bytes;
         Magic.CopyTo(block);
-        BinaryPrimitives.WriteUInt32LittleEndian(block[8..], Version);
+        BinaryPrimitives.WriteUInt32LittleEndian(block[8..], IsRedundant ? RedundantVersion : FirstVersion);
         BinaryPrimitives.WriteInt32LittleEndian(block[12..], Layout.ZoneBlocks);
         BinaryPrimitives.WriteInt32LittleEndian(block[16..], Layout.RingBytes);
         BinaryPrimitives.WriteInt32LittleEndian(block[20..], RootLevel);

@@ -34,6 +34,10 @@ internal enum KeyKind : byte
     /// <summary>A ring and a slot: one of the <see cref="CallReceipts"/>. Since format level 7.</summary>
     Receipt = 9,
 
+    /// <summary>The first block of a <see cref="Files.ScatteredPage"/>: its other blocks, i64 each. Only in a
+    /// redundant share.</summary>
+    ScatteredPage = 10,
+
     // These belong to a file.
 
     /// <summary>No suffix: the <see cref="Files.Inode"/>.</summary>
@@ -91,6 +95,9 @@ internal static class TreeKeys
     }
 
     public static byte[] OfShare(KeyKind kind, long number) => Of(Share, kind, (ulong)number);
+
+    /// <summary>Whether a key, or the bound of a page, lies among the data of small files.</summary>
+    public static bool IsApart(ReadOnlySpan<byte> key) => key.Length >= sizeof(ulong) && OwnerOf(key) == Apart;
 
     public static ulong OwnerOf(ReadOnlySpan<byte> key) => BinaryPrimitives.ReadUInt64BigEndian(key);
 

@@ -15,6 +15,7 @@ internal readonly record struct LogPlace(long Position, uint Predecessor);
 /// 24 predecessor u32, 28 changes; then zeroes up to the end of a block
 /// a change: key's length u16, value's length u16 or 0xFFFF for a removal, key, value
 /// </code>
+/// Bit 30 of the bytes of changes says that a <see cref="LogParity"/> follows.
 /// </summary>
 internal static class LogBatch
 {
@@ -22,6 +23,7 @@ internal static class LogBatch
     public const int MostBytes = 256 << 10;
 
     private const int LengthsBytes = 4;
+    private const int ParityBit = 1 << 30;
     private const ushort Removal = 0xFFFF;
 
     public static int BytesOf(TreeChange change) => LengthsBytes + change.Key.Length + (change.Value?.Length ?? 0);
@@ -40,16 +42,17 @@ internal static class LogBatch
     /// <param name="batch">Header and changes, without padding.</param>
     /// <param name="salt">The share's salt.</param>
     /// <param name="place">Where the batch begins.</param>
+    /// <param name="hasParity">A block of parity will follow the padding.</param>
     /// <returns>Where the next batch begins.</returns>
-    public static LogPlace Seal(Span<byte> batch, ulong salt, LogPlace place)
+    public static LogPlace Seal(Span<byte> batch, ulong salt, LogPlace place, bool hasParity = false)
     {
-        BinaryPrimitives.WriteInt32LittleEndian(batch[4..], batch.Length - HeaderBytes);
+        BinaryPrimitives.WriteInt32LittleEndian(batch[4..], (batch.Length - HeaderBytes) | (hasParity ? ParityBit : 0));
         BinaryPrimitives.WriteUInt64LittleEndian(batch[8..], salt);
         BinaryPrimitives.WriteInt64LittleEndian(batch[16..], place.Position);
         BinaryPrimitives.WriteUInt32LittleEndian(batch[24..], place.Predecessor);
         uint checksum = Crc32C.Compute(batch[4..]);
         BinaryPrimitives.WriteUInt32LittleEndian(batch, checksum);
-        return new(place.Position + Pad(batch.Length), checksum);
+        return Behind(batch, place);
     }
 
     /// <summary>The salt and the place that a block states, if it is the beginning of a batch.</summary>
@@ -67,20 +70,31 @@ internal static class LogBatch
     public static int LengthAt(ReadOnlySpan<byte> block, ulong salt, long position) =>
         BinaryPrimitives.ReadUInt64LittleEndian(block[8..]) == salt
         && BinaryPrimitives.ReadInt64LittleEndian(block[16..]) == position
-        && BinaryPrimitives.ReadInt32LittleEndian(block[4..]) is > 0 and <= MostBytes - HeaderBytes and var bytes
+            ? StatedLength(block)
+            : 0;
+
+    /// <summary>The bytes of header and changes that a block states; 0 if no batch has so many.</summary>
+    public static int StatedLength(ReadOnlySpan<byte> block) =>
+        (BinaryPrimitives.ReadInt32LittleEndian(block[4..]) & ~ParityBit)
+            is > 0
+                and <= MostBytes - HeaderBytes
+                and var bytes
             ? HeaderBytes + bytes
             : 0;
+
+    public static bool HasParity(ReadOnlySpan<byte> batch) =>
+        (BinaryPrimitives.ReadInt32LittleEndian(batch[4..]) & ParityBit) != 0;
+
+    /// <summary>Whether header and changes have the checksum that the header states.</summary>
+    public static bool IsWhole(ReadOnlySpan<byte> batch) =>
+        BinaryPrimitives.ReadUInt32LittleEndian(batch) == Crc32C.Compute(batch[4..]);
 
     /// <summary>Reads a batch's changes, and moves a place on to the next batch.</summary>
     /// <returns>False if the batch is torn, or does not follow its predecessor.</returns>
     /// <exception cref="ShareDamagedException">The batch is whole, but malformed.</exception>
     public static bool TryRead(ReadOnlySpan<byte> batch, ref LogPlace place, List<TreeChange> changes)
     {
-        uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(batch);
-        if (
-            checksum != Crc32C.Compute(batch[4..])
-            || BinaryPrimitives.ReadUInt32LittleEndian(batch[24..]) != place.Predecessor
-        )
+        if (!IsWhole(batch) || BinaryPrimitives.ReadUInt32LittleEndian(batch[24..]) != place.Predecessor)
         {
             return false;
         }
@@ -94,9 +108,15 @@ internal static class LogBatch
         }
 
         changes.AddRange(found);
-        place = new(place.Position + Pad(batch.Length), checksum);
+        place = Behind(batch, place);
         return true;
     }
+
+    private static LogPlace Behind(ReadOnlySpan<byte> batch, LogPlace place) =>
+        new(
+            place.Position + Pad(batch.Length) + (HasParity(batch) ? FileLimits.BlockBytes : 0),
+            BinaryPrimitives.ReadUInt32LittleEndian(batch)
+        );
 
     private static TreeChange? TryReadChange(ReadOnlySpan<byte> from)
     {

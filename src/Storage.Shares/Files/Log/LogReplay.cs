@@ -23,16 +23,9 @@ internal sealed class LogReplay(ShareDisk disk, ShareSuperblock superblock, Page
         LogPlace place = superblock.Log;
         try
         {
-            while (await FindBatchAsync(place.Position) is { IsEmpty: false } batch)
+            while (await TryReadBatchAsync(place) is { } next)
             {
-                if (
-                    place.Position + batch.Length - superblock.Log.Position > _ringBytes
-                    || !LogBatch.TryRead(batch.Span, ref place, _changes)
-                )
-                {
-                    break;
-                }
-
+                place = next;
                 await (_changes.Count >= ChangesAtOnce ? ApplyAsync() : default);
             }
         }
@@ -45,18 +38,46 @@ internal sealed class LogReplay(ShareDisk disk, ShareSuperblock superblock, Page
         return place;
     }
 
-    private async ValueTask<ReadOnlyMemory<byte>> FindBatchAsync(long position)
+    // Returns the place behind the batch; null at the log's end.
+    private async ValueTask<LogPlace?> TryReadBatchAsync(LogPlace place)
     {
-        int length = LogBatch.LengthAt(
-            (await ReadAsync(position, FileLimits.BlockBytes)).Span,
-            superblock.Salt,
-            position
-        );
-        return length == 0 ? default : await ReadAsync(position, length);
+        ReadOnlyMemory<byte>? batch = await TryReadAsync(place.Position, FileLimits.BlockBytes);
+        int length = batch is { } header ? LogBatch.LengthAt(header.Span, superblock.Salt, place.Position) : 0;
+        batch = length > 0 ? await TryReadAsync(place.Position, length) : batch;
+        if (batch is { } stored && TryTake(stored.Span[..length], ref place))
+        {
+            return place;
+        }
 
-        async ValueTask<ReadOnlyMemory<byte>> ReadAsync(long from, int bytes) =>
-            await TryReadAsync(from, bytes) ?? throw new ShareDamagedException($"the log is lost at {from}");
+        int lost = 0;
+        if (superblock.IsRedundant)
+        {
+            var blocks = new byte[LogParity.MostBytes];
+            int needed = length > 0 ? LogBatch.Pad(length) + FileLimits.BlockBytes : blocks.Length;
+            for (int at = 0; at < blocks.Length; at += FileLimits.BlockBytes)
+            {
+                ReadOnlyMemory<byte>? block = await TryReadAsync(place.Position + at, FileLimits.BlockBytes);
+                block?.CopyTo(blocks.AsMemory(at));
+                lost += block is null && at < needed ? 1 : 0;
+            }
+
+            if (LogParity.TryRebuild(blocks) is { } rebuilt && TryTake(rebuilt, ref place))
+            {
+                return place;
+            }
+        }
+
+        // The parity would have made up for one lost block. So no whole batch was ever written here.
+        return batch is not null || lost == 1
+            ? null
+            : throw new ShareDamagedException($"the log is lost at {place.Position}");
     }
+
+    private bool TryTake(ReadOnlySpan<byte> batch, ref LogPlace place) =>
+        !batch.IsEmpty
+        && LogBatch.LengthAt(batch, superblock.Salt, place.Position) == batch.Length
+        && place.Position + batch.Length - superblock.Log.Position <= _ringBytes
+        && LogBatch.TryRead(batch, ref place, _changes);
 
     // A batch is written only after its predecessor is durable. So a later batch proves that this is no torn end.
     private async ValueTask ExpectEndAsync(long end)

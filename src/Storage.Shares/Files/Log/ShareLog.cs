@@ -25,8 +25,11 @@ internal sealed class ShareLog(ShareDisk disk, ShareSuperblock superblock, LogPl
     /// <summary>The number of the last record. Records are counted from 1 at each mount.</summary>
     public long LastRecord { get; private set; }
 
+    /// <summary>Whether the batches that are sealed from now on get a <see cref="LogParity"/>.</summary>
+    public bool HasParity { get; set; } = superblock.IsRedundant;
+
     /// <summary>Whether a further record fits, however long it is.</summary>
-    public bool HasRoom => UsedBytes + (2 * LogBatch.MostBytes) <= _ringBytes;
+    public bool HasRoom => UsedBytes + (2 * LogParity.MostBytes) <= _ringBytes;
 
     /// <summary>Whether a checkpoint should begin, so that the ring does not fill and a replay stays short.</summary>
     public bool IsLong => UsedBytes >= _ringBytes / 4;
@@ -59,8 +62,14 @@ internal sealed class ShareLog(ShareDisk disk, ShareSuperblock superblock, LogPl
         if (_open is { } batch)
         {
             batch.Position = _end.Position;
-            _end = LogBatch.Seal(batch.Buffer.Span[..batch.Length], superblock.Salt, _end);
+            _end = LogBatch.Seal(batch.Buffer.Span[..batch.Length], superblock.Salt, _end, HasParity);
             batch.Reserve(LogBatch.Pad(batch.Length) - batch.Length).Clear();
+            if (HasParity)
+            {
+                batch.Reserve(FileLimits.BlockBytes);
+                LogParity.Write(batch.Buffer.Span[..batch.Length]);
+            }
+
             _sealed.Enqueue(batch);
             _open = null;
         }

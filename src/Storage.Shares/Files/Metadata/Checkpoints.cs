@@ -12,7 +12,8 @@ internal sealed class Checkpoints(
     PageSpace space,
     PageCache cache,
     ShareLog log,
-    BackgroundWork background
+    BackgroundWork background,
+    Func<bool> mayUpgrade
 )
 {
     /// <summary>The highest <see cref="PagesBetween"/>.</summary>
@@ -31,10 +32,17 @@ internal sealed class Checkpoints(
     /// <summary>Whether a checkpoint would free anything, or is about to.</summary>
     public bool HasWork => tree.DirtyPages > 0 || Work.IsRunning;
 
-    /// <summary>Whether transactions have to wait for one.</summary>
-    public bool IsOverdue => !log.HasRoom || tree.DirtyPages >= 2 * PagesBetween || !superblocks.AreAlike;
+    /// <summary>The free pages that only transactions which do not grow may use.</summary>
+    public int ReservePages => 2 * PagesBetween;
+
+    /// <summary>Whether transactions have to wait for one. They wait for that which makes the share redundant, so that
+    /// every batch behind it has a parity, and none before it.</summary>
+    public bool IsOverdue =>
+        !log.HasRoom || tree.DirtyPages >= 2 * PagesBetween || !superblocks.AreAlike || IsUpgradeDue;
 
     public SerialWork Work => field ??= new(background, WriteAsync);
+
+    private bool IsUpgradeDue => !superblocks.Current.IsRedundant && mayUpgrade();
 
     public void StartIfDue()
     {
@@ -64,14 +72,17 @@ internal sealed class Checkpoints(
 
         var frozen = new List<TreeNode>();
         var writes = new List<(long Block, BufferSegment Pages)>();
+        var copies = new List<(long Block, BufferSegment Pages)>();
         (LogPlace place, long record) = (log.Seal(), log.LastRecord);
-        List<long> released = tree.Freeze(node => Place(node, frozen, writes));
+        List<long> released = tree.Freeze(node => Place(node, frozen, writes, copies));
+        writes.AddRange(copies);
         ShareSuperblock next = superblocks.Current with
         {
             Generation = superblocks.Current.Generation + 1,
             Root = tree.Root.Pointer,
             RootLevel = tree.Root.Level,
             Log = place,
+            IsRedundant = superblocks.Current.IsRedundant || IsUpgradeDue,
         };
         try
         {
@@ -79,7 +90,7 @@ internal sealed class Checkpoints(
             foreach ((long Block, BufferSegment Pages)[] some in writes.Chunk(WritesAtOnce))
             {
                 background.ThrowIfStopped();
-                await Task.WhenAll(some.Select(write => WriteAsync(write.Block, write.Pages)));
+                await Task.WhenAll(some.Select(write => space.WriteAsync(disk, write.Block, write.Pages)));
             }
         }
         finally
@@ -88,6 +99,7 @@ internal sealed class Checkpoints(
         }
 
         background.ThrowIfStopped();
+        log.HasParity = next.IsRedundant;
         await superblocks.WriteAsync(next);
         space.Free(released);
         log.Release(place.Position);
@@ -96,22 +108,28 @@ internal sealed class Checkpoints(
         Ended?.Invoke();
     }
 
-    private Task WriteAsync(long block, BufferSegment pages)
-    {
-        pages.Buffer!.Retain();
-        return disk.WriteAsync(block * FileLimits.BlockBytes, pages);
-    }
+    // A leaf for whose copy no page was set aside gets one only if that leaves the room that removals need.
+    private bool GetsCopy(TreeNode leaf) =>
+        superblocks.Current.IsRedundant
+        && !leaf.IsApart
+        && (leaf.Copies == 2 || space.FreePages - tree.DirtyPages > ReservePages);
 
-    private PagePointer Place(TreeNode node, List<TreeNode> frozen, List<(long Block, BufferSegment Pages)> writes)
+    private PagePointer Place(
+        TreeNode node,
+        List<TreeNode> frozen,
+        List<(long Block, BufferSegment Pages)> writes,
+        List<(long Block, BufferSegment Pages)> copies
+    )
     {
+        bool hasCopy = !node.IsLeaf || GetsCopy(node);
         frozen.Add(node);
         long block = space.Take();
         Span<byte> page = RoomFor(block, writes);
         node.Page.Encode(node.Level, page);
-        long copy = node.IsLeaf ? 0 : space.TakeApartFrom(block, superblocks.Current.Layout.ZoneBlocks);
+        long copy = hasCopy ? space.TakeApartFrom(block, superblocks.Current.Layout.ZoneBlocks) : 0;
         if (copy != 0)
         {
-            page.CopyTo(RoomFor(copy, writes));
+            page.CopyTo(RoomFor(copy, copies));
         }
 
         return new PagePointer(block, copy, Crc32C.Compute(page));
@@ -122,6 +140,7 @@ internal sealed class Checkpoints(
     {
         if (
             writes is [.., var (start, pages)]
+            && !ScatteredPage.IsScattered(block)
             && start + (pages.Length / FileLimits.BlockBytes) == block
             && pages.Length < pages.Buffer!.Capacity
         )

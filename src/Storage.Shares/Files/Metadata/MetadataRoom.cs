@@ -29,7 +29,7 @@ internal sealed class MetadataRoom(
 
     public bool RefusesChanges => options.Time.GetElapsedTime(_mountedAt) < options.RefusesChangesFor;
 
-    private int ReservePages => 2 * checkpoints.PagesBetween;
+    private int ReservePages => checkpoints.ReservePages;
 
     /// <summary>Judges a prepared transaction.</summary>
     /// <returns>Null if it may be committed. Otherwise the task says whether it is worth trying again.</returns>

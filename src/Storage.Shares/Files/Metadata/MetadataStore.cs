@@ -32,7 +32,16 @@ internal sealed class MetadataStore
         (Disk, _options, Superblocks, _loader, Tree) = (disk, options, superblocks, loader, tree);
         (_cleanAt, LogEnd) = (options.Time.GetTimestamp(), end.Position);
         _log = new ShareLog(disk, superblocks.Current, end, Background);
-        _checkpoints = new Checkpoints(disk, superblocks, tree, Space, options.Cache, _log, Background);
+        _checkpoints = new Checkpoints(
+            disk,
+            superblocks,
+            tree,
+            Space,
+            options.Cache,
+            _log,
+            Background,
+            options.MayUpgrade
+        );
         Room = new MetadataRoom(disk, tree, Space, _checkpoints, Background, options) { Borrow = () => Borrow!() };
         _checkpoints.Ended += () => CheckpointEnded?.Invoke();
         options.Cache.Users++;
@@ -62,6 +71,8 @@ internal sealed class MetadataStore
 
     public PageTree Tree { get; }
 
+    public PageLoader Loader => _loader;
+
     public PageSpace Space { get; } = new();
 
     public MetadataRoom Room { get; }
@@ -72,6 +83,9 @@ internal sealed class MetadataStore
     public Func<Task<bool>>? Borrow { get; set; }
 
     public bool IsReadOnly => _options.IsReadOnly;
+
+    /// <inheritdoc cref="ShareSuperblock.IsRedundant"/>
+    public bool IsRedundant => Superblocks.Current.IsRedundant;
 
     /// <summary>Nothing was ever committed.</summary>
     public bool IsNew => Tree.Root.Page.Count == 0 && Superblocks.Current.Root.IsNone;
@@ -85,9 +99,12 @@ internal sealed class MetadataStore
     public static async ValueTask<MetadataStore> OpenAsync(ShareDisk disk, MountOptions options)
     {
         Invariant.Holds(options.IsReadOnly || !options.SkipsDamage);
-        Superblocks superblocks = await Superblocks.ReadAsync(disk, options.Random, options.Rebuild);
+        Superblocks superblocks = await Superblocks.ReadAsync(disk, options);
         ShareSuperblock last = superblocks.Current;
-        var loader = new PageLoader(disk, options.Cache, options.SkipsDamage ? options.Damaged : null);
+        var loader = new PageLoader(disk, options.Cache, options.SkipsDamage ? options.Damaged : null)
+        {
+            Replaced = last.IsRedundant && !options.SkipsDamage ? options.Damaged : null,
+        };
         PageTree tree = await loader.OpenAsync(last.Root, last.RootLevel);
         LogPlace end = last.Log;
         try
@@ -111,12 +128,19 @@ internal sealed class MetadataStore
     }
 
     /// <summary>Finds out which pages are free. To be called once, before the first change.</summary>
+    /// <param name="visit">Hears of each page of the last checkpoint; may be null.</param>
     /// <exception cref="ShareDamagedException">The tree's branches or its runs of pages are damaged.</exception>
-    public async ValueTask LoadSpaceAsync()
+    public async ValueTask LoadSpaceAsync(PageVisitor? visit = null)
     {
         ShareSuperblock last = Superblocks.Current;
-        HashSet<long> used = await _loader.ListPagesAsync(last.Root, last.RootLevel);
-        Space.Load(await ListRunsAsync(KeyKind.PageRun), used);
+        HashSet<long> used = await _loader.ListPagesAsync(last.Root, last.RootLevel, visit);
+        var scattered = new List<ScatteredPage>();
+        await foreach ((byte[] key, byte[]? value) in ScanAsync(TreeKeys.Of(TreeKeys.Share, KeyKind.ScatteredPage)))
+        {
+            scattered.Add(ScatteredPage.Decode(new TreeEntry(key, value), Layout, Disk.Size));
+        }
+
+        Space.Load(await ListRunsAsync(KeyKind.PageRun), scattered, used);
     }
 
     /// <summary>Lists the share's entries of the kind <see cref="KeyKind.PageRun"/> or <see cref="KeyKind.Unmapped"/>.
@@ -243,6 +267,16 @@ internal sealed class MetadataStore
     public async Task CheckpointAsync()
     {
         while (!IsReadOnly && !Room.RefusesChanges && _checkpoints.HasWork && Background.Stopped is null)
+        {
+            await _checkpoints.Work.RunAsync();
+        }
+    }
+
+    /// <summary>Writes a checkpoint if the tree has shrunk since the last one, so that its pages become free.</summary>
+    public async Task ReleasePagesAsync()
+    {
+        await _checkpoints.Work.Ended;
+        if (Tree.ReleasedPages > Tree.DirtyPages && !Room.RefusesChanges)
         {
             await _checkpoints.Work.RunAsync();
         }

@@ -23,10 +23,9 @@ internal sealed class Superblocks
 
     /// <summary>Reads the newer copy. A volume that was never written holds an empty file system.</summary>
     /// <param name="disk">The volume.</param>
-    /// <param name="random">Draws the salt of a new share.</param>
-    /// <param name="rebuild">Is asked for a substitute if both copies are damaged; may be null.</param>
+    /// <param name="options">Give what a new share needs, and perhaps a substitute for two damaged copies.</param>
     /// <exception cref="ShareDamagedException">The volume holds something else, or both copies are damaged.</exception>
-    public static async ValueTask<Superblocks> ReadAsync(ShareDisk disk, Random random, TreeRebuild? rebuild)
+    public static async ValueTask<Superblocks> ReadAsync(ShareDisk disk, MountOptions options)
     {
         if (disk.Size < FileLimits.SmallestShare)
         {
@@ -45,9 +44,12 @@ internal sealed class Superblocks
         ShareSuperblock newest = copies.OfType<ShareSuperblock>().MaxBy(copy => copy.Generation)
             ?? (
                 await disk.IsBlankAsync(0, Math.Min(disk.Size, 64 << 20))
-                    ? new(ShareLayout.For(disk.Size, disk.ObjectBytes), (ulong)random.NextInt64())
-                : rebuild is null ? null
-                : await rebuild.FindSuperblockAsync()
+                    ? new(ShareLayout.For(disk.Size, disk.ObjectBytes), (ulong)options.Random.NextInt64())
+                    {
+                        IsRedundant = options.MayUpgrade(),
+                    }
+                : options.Rebuild is null ? null
+                : await options.Rebuild.FindSuperblockAsync()
             )
             ?? throw new ShareDamagedException("both superblocks are damaged, or its volume holds no share");
         return newest.Layout.FirstZone < disk.Size / newest.Layout.ZoneBytes

@@ -182,17 +182,12 @@ public sealed class NameChanges
         return new FoundFile(InodeTable.Put(transaction, file), new(directory, after), IsNew: true);
     }
 
-    // The caller may just have removed files to make room.
     private async ValueTask<FileResult<FoundFile>> GrowAsync(Func<TreeTransaction, FileResult<FoundFile>> body)
     {
         FileResult<FoundFile> result = await _parts.Store.RunAsync(body);
-        if (result.Error != FileError.NoSpace)
-        {
-            return result;
-        }
-
-        await _parts.WhenReclaimedAsync();
-        return await _parts.Store.RunAsync(body);
+        return result.Error == FileError.NoSpace
+            ? await _parts.RetryForRoomAsync((_parts.Store, body), static call => call.Store.RunAsync(call.body))
+            : result;
     }
 
     private FileResult<FoundFile> Create(

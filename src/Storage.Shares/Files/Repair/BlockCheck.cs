@@ -31,6 +31,9 @@ internal sealed class BlockCheck(FileSystemParts parts, ProblemList problems)
             case KeyKind.PageRun or KeyKind.Unmapped:
                 Use(BlockRun.Decode(entry, _layout, parts.Store.Disk.Size));
                 return true;
+            case KeyKind.ScatteredPage:
+                ScatteredPage.Decode(entry, _layout, parts.Store.Disk.Size).Runs.ToList().ForEach(Use);
+                return true;
             default:
                 return false;
         }

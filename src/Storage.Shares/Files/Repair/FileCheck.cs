@@ -169,7 +169,7 @@ internal sealed class FileCheck(ProblemList problems)
             Expect(_seen.Blocks == _file.Blocks, "has lost extents, or miscounts its blocks");
             Expect(
                 _file.HasInlineData == _seen.InlineBytes > 0 && _seen.InlineBytes <= _file.Size,
-                "has wrong inline data"
+                "has wrong inline data, or has lost it"
             );
             Expect(_file.Type != FileType.SymbolicLink || _seen.InlineBytes == _file.Size, "has a wrong target");
             Expect(_file.Links == 0 || _seen.Attributes == _file.AttributeCount, "miscounts its extended attributes");

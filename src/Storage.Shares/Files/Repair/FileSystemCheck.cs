@@ -103,7 +103,7 @@ public static class FileSystemCheck
                     if (TreeKeys.KindOf(key) == KeyKind.Inode && files.File is { IsInlineApart: true } file)
                     {
                         files.AddApart(
-                            (await store.RunAsync<int>(tree => InodeTable.InlineOf(tree, file).Length)).Value
+                            (await store.RunAsync<int>(tree => InodeTable.FindInline(tree, file).Length)).Value
                         );
                     }
                 }
@@ -121,7 +121,7 @@ public static class FileSystemCheck
         long used = blocks.Finish(files.Totals);
         try
         {
-            await store.LoadSpaceAsync();
+            await CheckPagesAsync(store, problems, cancellation);
         }
         catch (ShareDamagedException e)
         {
@@ -133,5 +133,29 @@ public static class FileSystemCheck
         {
             DamagedPaths = paths,
         };
+    }
+
+    private static async Task CheckPagesAsync(MetadataStore store, ProblemList problems, CancellationToken cancellation)
+    {
+        const int PagesAtOnce = 16;
+        var pages = new List<(PagePointer Pointer, int Level)>();
+        await store.LoadSpaceAsync((pointer, level, _) => pages.Add((pointer, level)));
+        foreach (
+            (PagePointer Pointer, int Level)[] some in pages.Where(one => one.Pointer.Copy != 0).Chunk(PagesAtOnce)
+        )
+        {
+            cancellation.ThrowIfCancellationRequested();
+            foreach (
+                (long Damaged, byte[] Sound)? copies in await Task.WhenAll(
+                    some.Select(one => store.Loader.CompareCopiesAsync(one.Pointer, one.Level))
+                )
+            )
+            {
+                problems.Expect(copies is null, () =>
+                    $"the page at block {ScatteredPage.FirstBlockOf(copies!.Value.Damaged)} is lost or damaged, but "
+                    + "its copy is sound: run 'storage lost repair'"
+                );
+            }
+        }
     }
 }

@@ -32,10 +32,9 @@ internal static class LogSearch
         var batches = new List<(ulong Salt, LogPlace Place, LogStretch Batch)>();
         for (int offset = 0; offset < ringBytes; offset += FileLimits.BlockBytes)
         {
-            (ulong stated, LogPlace place) = LogBatch.HeaderOf(ring.AsSpan(offset));
             try
             {
-                if (stated == (salt ?? stated) && TryRead(ring, offset) is { } batch)
+                if ((TryRead(ring, offset, salt) ?? TryRebuild(ring, offset, salt)) is var (stated, place, batch))
                 {
                     batches.Add((stated, place, batch));
 
@@ -85,14 +84,16 @@ internal static class LogSearch
     }
 
     // A batch either lies in one piece, or goes on at the ring's beginning.
-    private static LogStretch? TryRead(byte[] ring, int offset)
+    private static (ulong Salt, LogPlace Place, LogStretch Batch)? TryRead(byte[] ring, int offset, ulong? wanted)
     {
         (ulong salt, LogPlace place) = LogBatch.HeaderOf(ring.AsSpan(offset));
         int length = LogBatch.LengthAt(ring.AsSpan(offset), salt, place.Position);
         int first = Mebibyte - (int)((ShareLayout.Ring + offset) % Mebibyte);
         var batch = new LogStretch(place.Position, []);
+        LogPlace start = place;
         bool isWhole =
             length > 0
+            && salt == (wanted ?? salt)
             && (
                 (
                     offset + length <= ring.Length
@@ -104,8 +105,27 @@ internal static class LogSearch
                     && LogBatch.TryRead(Wrapped(), ref place, batch.Changes)
                 )
             );
-        return isWhole ? batch with { End = place } : null;
+        return isWhole ? (salt, start, batch with { End = place }) : null;
 
         byte[] Wrapped() => [.. ring.AsSpan(offset, first), .. ring.AsSpan(0, length - first)];
+    }
+
+    private static (ulong Salt, LogPlace Place, LogStretch Batch)? TryRebuild(byte[] ring, int offset, ulong? wanted)
+    {
+        int second = (offset + FileLimits.BlockBytes) % ring.Length;
+        if (
+            !ring.AsSpan(offset, FileLimits.BlockBytes).ContainsAnyExcept((byte)0)
+            && !ring.AsSpan(second, FileLimits.BlockBytes).ContainsAnyExcept((byte)0)
+        )
+        {
+            return null;
+        }
+
+        int wrapped = Math.Max(0, offset + LogParity.MostBytes - ring.Length);
+        ReadOnlySpan<byte> blocks = ring.AsSpan(offset);
+        return
+            LogParity.TryRebuild(wrapped == 0 ? blocks : (byte[])[.. blocks, .. ring.AsSpan(0, wrapped)]) is { } batch
+            ? TryRead(batch, 0, wanted)
+            : null;
     }
 }

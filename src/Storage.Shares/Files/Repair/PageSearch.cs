@@ -33,6 +33,7 @@ internal sealed class PageSearch(ShareDisk disk, CancellationToken cancellation)
     private readonly int _step = (int)(Math.Min(disk.ObjectBytes, 4 << 20) / FileLimits.BlockBytes);
     private readonly Dictionary<long, FoundPage> _pages = [];
     private readonly HashSet<BlockRun> _runs = [];
+    private readonly HashSet<long> _scattered = [];
     private readonly HashSet<long> _stepsWithData = [];
 
     /// <summary>The first block that holds a page; null if there is none.</summary>
@@ -49,7 +50,7 @@ internal sealed class PageSearch(ShareDisk disk, CancellationToken cancellation)
             .OrderByDescending(page => (page.Changed, page.Changes, page.Entries, page.Pointer.Block))
             .Select(page => page.Pointer);
 
-    /// <summary>Reads each zone that begins with a page, and each run of pages that those pages name.</summary>
+    /// <summary>Reads each zone that begins with a page, and each place for pages that those pages name.</summary>
     public async Task RunAsync()
     {
         var searched = new HashSet<BlockRun>();
@@ -70,11 +71,17 @@ internal sealed class PageSearch(ShareDisk disk, CancellationToken cancellation)
             }
         }
 
-        while (_runs.Except(searched).ToArray() is [_, ..] named)
+        var visited = new HashSet<long>();
+        while (!searched.IsSupersetOf(_runs) || visited.Count < _scattered.Count)
         {
-            foreach (BlockRun run in named)
+            foreach (BlockRun run in _runs.Except(searched).ToArray())
             {
                 await SearchAsync(run);
+            }
+
+            foreach (long[] some in _scattered.Where(visited.Add).ToArray().Chunk(ReadsAtOnce))
+            {
+                await Task.WhenAll(some.Select(ReadAsync));
             }
         }
 
@@ -141,7 +148,7 @@ internal sealed class PageSearch(ShareDisk disk, CancellationToken cancellation)
         }
 
         var page = new TreePage();
-        if (!await disk.TryReadAsync(block * FileLimits.BlockBytes, page.Memory))
+        if (!await ScatteredPage.TryReadAsync(disk, block, page.Memory))
         {
             return true;
         }
@@ -189,6 +196,9 @@ internal sealed class PageSearch(ShareDisk disk, CancellationToken cancellation)
                 break;
             case KeyKind.PageRun when TreeKeys.NumberOf(entry.Key) < disk.Size / FileLimits.BlockBytes:
                 _runs.Add(new(TreeKeys.NumberOf(entry.Key), (int)Math.Clamp(TreeKeys.Unpack(entry), 0, 2048)));
+                break;
+            case KeyKind.ScatteredPage:
+                _scattered.Add(ScatteredPage.PlaceOf(TreeKeys.NumberOf(entry.Key)));
                 break;
             case KeyKind.Extent when entry.Value.Length >= sizeof(long):
                 _stepsWithData.Add(TreeKeys.Unpack(new(entry.Key, entry.Value[..sizeof(long)])) / _step);

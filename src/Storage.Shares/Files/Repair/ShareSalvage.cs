@@ -332,11 +332,6 @@ public sealed class ShareSalvage
         }
 
         lost += Math.Max(0, file.Blocks - blocks) * FileLimits.BlockBytes;
-        lost +=
-            (await parts.Store.RunAsync<bool>(transaction => InodeTable.InlineOf(transaction, file).IsEmpty)).Value
-            && file.HasInlineData
-                ? Math.Min(file.Size, FileLimits.BlockBytes)
-                : 0;
         _losses.Expect(lost == 0, () => $"{lost} bytes of {path}, which read as zeroes");
 
         ValueTask<FileResult<FileExtent?>> FindExtentAsync(long block) =>

@@ -1,7 +1,10 @@
+using Storage.Reactor;
+
 namespace Storage.Files;
 
 /// <summary>Ends the loss of bytes that a share does not need: free blocks and pages, the dead part of the log, and one
-/// of the superblocks. No client can write those bytes, and they fail every copy and backup of the volume.</summary>
+/// copy of a page or of the superblock. No client can write those bytes, and they fail every copy and backup of the
+/// volume.</summary>
 public sealed class UnusedSpace
 {
     private const int BlockBytes = FileLimits.BlockBytes;
@@ -9,6 +12,8 @@ public sealed class UnusedSpace
     private readonly MetadataStore _store;
     private readonly List<(long First, long End)> _freeZones = [];
     private readonly Dictionary<long, ZoneMap> _maps = [];
+    private readonly List<(PagePointer Pointer, int Level)> _copied = [];
+    private HashSet<long> _ofFreePages = [];
     private long _zones = long.MaxValue;
 
     private UnusedSpace(MetadataStore store) => _store = store;
@@ -22,11 +27,12 @@ public sealed class UnusedSpace
     )
     {
         using ShareFileSystem mounted = await MountAsync(disk, time);
-        return mounted.Parts.Store.Superblocks.LacksCopy || (await FindAsync(mounted.Parts, lost)).Count > 0;
+        return mounted.Parts.Store.Superblocks.LacksCopy
+            || await FindAsync(mounted.Parts, lost) is not { Unused: [], Copies: [] };
     }
 
-    /// <summary>Discards the unused blocks among the lost ones, and writes a lost superblock again. Nobody else may
-    /// write to the volume meanwhile.</summary>
+    /// <summary>Discards the unused blocks among the lost ones, and writes a lost copy of a page or of the
+    /// superblock again. Nobody else may write to the volume meanwhile.</summary>
     /// <param name="disk">The volume.</param>
     /// <param name="time">The loop's clock.</param>
     /// <param name="lost">Bytes of the volume.</param>
@@ -36,7 +42,7 @@ public sealed class UnusedSpace
     public static async Task RepairAsync(ShareDisk disk, TimeProvider time, IEnumerable<(long From, long To)> lost)
     {
         using ShareFileSystem mounted = await MountAsync(disk, time);
-        List<BlockRun> unused = await FindAsync(mounted.Parts, lost);
+        (List<BlockRun> unused, List<(long Place, byte[] Page)> copies) = await FindAsync(mounted.Parts, lost);
 
         // An older superblock would lead to pages and batches that count as unused here.
         if (mounted.Parts.Store.Superblocks is { AreAlike: false, Current.Generation: > 0 } superblocks)
@@ -48,22 +54,41 @@ public sealed class UnusedSpace
         {
             await Task.WhenAll(some.Select(disk.DiscardAsync));
         }
+
+        foreach ((long place, byte[] bytes) in copies)
+        {
+            BufferSegment page = ShareDisk.Rent(TreePage.Bytes);
+            try
+            {
+                bytes.CopyTo(page.Span);
+                await mounted.Parts.Store.Space.WriteAsync(disk, place, page);
+            }
+            finally
+            {
+                page.Buffer!.Release();
+            }
+        }
     }
 
     private static ValueTask<ShareFileSystem> MountAsync(ShareDisk disk, TimeProvider time) =>
         ShareFileSystem.MountAsync(disk, new(time, new Random(0), new PageCache()) { IsReadOnly = true });
 
-    private static async Task<List<BlockRun>> FindAsync(FileSystemParts parts, IEnumerable<(long From, long To)> lost)
+    private static async Task<(List<BlockRun> Unused, List<(long Place, byte[] Page)> Copies)> FindAsync(
+        FileSystemParts parts,
+        IEnumerable<(long From, long To)> lost
+    )
     {
         var space = new UnusedSpace(parts.Store);
         await space.LoadAsync(parts.Allocator);
         var runs = new List<BlockRun>();
+        var used = new HashSet<long>();
         foreach ((long from, long to) in lost)
         {
             for (long block = from / BlockBytes; block * BlockBytes < Math.Min(to, parts.Store.Disk.Size); block++)
             {
                 if (!space.IsUnused(block))
                 {
+                    used.Add(block);
                     continue;
                 }
 
@@ -78,12 +103,31 @@ public sealed class UnusedSpace
             }
         }
 
-        return runs;
+        return (runs, await space.FindCopiesAsync(used));
+    }
+
+    private async Task<List<(long Place, byte[] Page)>> FindCopiesAsync(HashSet<long> lost)
+    {
+        var copies = new List<(long Place, byte[] Page)>();
+        foreach ((PagePointer pointer, int level) in _copied)
+        {
+            if (
+                _store.Space.BlocksOf(pointer.Block).Concat(_store.Space.BlocksOf(pointer.Copy)).Any(lost.Contains)
+                && await _store.Loader.CompareCopiesAsync(pointer, level) is { } copy
+            )
+            {
+                copies.Add(copy);
+            }
+        }
+
+        return copies;
     }
 
     private async Task LoadAsync(ZoneAllocator allocator)
     {
-        await _store.LoadSpaceAsync();
+        await _store.LoadSpaceAsync((pointer, level, _) => _copied.Add((pointer, level)));
+        _copied.RemoveAll(page => page.Pointer.Copy == 0);
+        _ofFreePages = [.. _store.Space.FreeBlocks()];
         await foreach ((byte[] key, byte[]? value) in _store.ScanAsync(TreeKeys.Of(TreeKeys.Share, default)[..^1]))
         {
             if (TreeKeys.KindOf(key) == KeyKind.FreeZones)
@@ -118,6 +162,6 @@ public sealed class UnusedSpace
         return zone >= _zones
             || (~_freeZones.BinarySearch((zone, long.MaxValue)) - 1 is >= 0 and var at && zone < _freeZones[at].End)
             || _maps.GetValueOrDefault(zone)?.IsTaken((int)within) == false
-            || _store.Space.IsFree(block);
+            || _ofFreePages.Contains(block);
     }
 }

@@ -30,11 +30,33 @@ internal sealed class ZoneAllocator(ShareLayout layout, ShareDisk disk)
         return run.IsEmpty ? TakeAnyGap(transaction, wanted, unit: 1) : run;
     }
 
-    /// <summary>Takes blocks for the tree's pages: a whole zone if there is one.</summary>
-    public BlockRun TakeForPages(TreeTransaction transaction) =>
-        TakeFreeZone(transaction, KeyKind.SharedZone, 0, _zoneBlocks) is { IsEmpty: false } zone
-            ? zone
-            : TakeAnyGap(transaction, _zoneBlocks, TreePage.Blocks);
+    /// <summary>Takes blocks for the tree's pages: as many as are wanted if a zone is free, and else a gap that
+    /// holds a page. It looks for that only in some zones.</summary>
+    public BlockRun TakeForPages(TreeTransaction transaction, int wanted)
+    {
+        BlockRun run =
+            wanted < _zoneBlocks ? TakeGap(transaction, KeyKind.SharedZone, wanted, wanted, ZonesForAGoodFit) : default;
+        run = run.IsEmpty ? TakeFreeZone(transaction, KeyKind.SharedZone, 0, wanted) : run;
+        return run.IsEmpty ? TakeAnyGap(transaction, wanted, TreePage.Blocks) : run;
+    }
+
+    /// <summary>Takes so many blocks from any gaps.</summary>
+    /// <exception cref="ShareDamagedException">The zones that are partly used have fewer.</exception>
+    public List<long> TakeSingles(TreeTransaction transaction, int count)
+    {
+        var blocks = new List<long>();
+        while (blocks.Count < count)
+        {
+            BlockRun run = TakeAnyGap(transaction, count - blocks.Count, unit: 1);
+            blocks.AddRange(
+                run.IsEmpty
+                    ? throw new ShareDamagedException("it counts free blocks that it does not have")
+                    : Enumerable.Sequence(run.Start, run.End - 1, 1)
+            );
+        }
+
+        return blocks;
+    }
 
     /// <exception cref="ShareDamagedException">One of the blocks is free already.</exception>
     public void Free(TreeTransaction transaction, BlockRun run)

@@ -2,6 +2,9 @@ using Storage.Coding;
 
 namespace Storage.Files;
 
+/// <summary>Takes where a page lies, its level, and the lowest key that it may have.</summary>
+internal delegate void PageVisitor(PagePointer pointer, int level, ReadOnlySpan<byte> first);
+
 /// <summary>Reads pages of the tree, and checks them. A tenant can write its volume's objects, so a page is believed
 /// only after it has proved to fit into its place.</summary>
 /// <param name="disk">The volume.</param>
@@ -11,6 +14,10 @@ namespace Storage.Files;
 internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>? skip)
 {
     private readonly Dictionary<long, Task> _loading = [];
+
+    /// <summary>Hears of each lost leaf that had only the data of small files. The tree goes on with an empty one, so
+    /// that those files can be removed, and others can be written. Null treats such a leaf like any other.</summary>
+    public Action<string>? Replaced { get; init; }
 
     /// <summary>Reads the root.</summary>
     /// <exception cref="ShareDamagedException">The page is damaged.</exception>
@@ -43,51 +50,82 @@ internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>
         return loading;
     }
 
-    /// <summary>Lists the first blocks of all pages of a stored tree. It reads only the branches, of which there is one
-    /// for some hundred leaves. So the places of the tree's own pages need no record that could be wrong.</summary>
+    /// <summary>Lists the places of all pages of a stored tree. It reads only the branches, of which there is one for
+    /// some hundred leaves. So the places of the tree's own pages need no record that could be wrong.</summary>
+    /// <param name="root">The root.</param>
+    /// <param name="rootLevel">Its level.</param>
+    /// <param name="visit">Hears of each page, level by level in the order of their keys; may be null.</param>
     /// <exception cref="ShareDamagedException">A branch is damaged, or a page has two parents.</exception>
-    public async ValueTask<HashSet<long>> ListPagesAsync(PagePointer root, int rootLevel)
+    public async ValueTask<HashSet<long>> ListPagesAsync(PagePointer root, int rootLevel, PageVisitor? visit)
     {
         const int ReadsAtOnce = 32;
         var used = new HashSet<long>();
-        List<PagePointer> pointers = root.IsNone ? [] : [root];
-        pointers.ForEach(Note);
+        var branches = new List<(PagePointer Pointer, byte[] First)>();
+        if (!root.IsNone)
+        {
+            Note(root, rootLevel, []);
+        }
+
         for (int level = rootLevel; level > 0; level--)
         {
-            var below = new List<PagePointer>();
-            foreach (PagePointer[] some in pointers.Chunk(ReadsAtOnce))
+            (List<(PagePointer Pointer, byte[] First)> above, branches) = (branches, []);
+            foreach ((PagePointer Pointer, byte[] First)[] some in above.Chunk(ReadsAtOnce))
             {
-                TreeNode?[] branches = await Task.WhenAll(some.Select(one => TryReadAsync(one, level)));
-                foreach ((PagePointer pointer, TreeNode? branch) in some.Zip(branches))
+                TreeNode?[] read = await Task.WhenAll(some.Select(one => TryReadAsync(one.Pointer, level)));
+                foreach (((PagePointer pointer, byte[] first), TreeNode? branch) in some.Zip(read))
                 {
                     TreePage page = (branch ?? InPlaceOf(pointer)).Page;
                     for (int i = 0; i < page.Count; i++)
                     {
-                        below.Add(PagePointer.Read(page.ValueAt(i)));
-                        Note(below[^1]);
+                        Note(PagePointer.Read(page.ValueAt(i)), level - 1, i == 0 ? first : page.KeyAt(i));
                     }
 
                     cache.Return(page);
-                    await (skip is null || branch is null ? Task.CompletedTask : CompareCopiesAsync(pointer, level));
                 }
             }
-
-            pointers = below;
         }
 
         return used;
 
-        void Note(PagePointer pointer)
+        void Note(PagePointer pointer, int level, ReadOnlySpan<byte> first)
         {
             if (
-                !IsInVolume(pointer.Block)
+                !ScatteredPage.IsInVolume(disk, pointer.Block)
                 || !used.Add(pointer.Block)
                 || (pointer.Copy != 0 && !used.Add(pointer.Copy))
             )
             {
-                throw new ShareDamagedException($"the page at block {pointer.Block} is misplaced, or used twice");
+                throw new ShareDamagedException(
+                    $"the page at block {ScatteredPage.FirstBlockOf(pointer.Block)} is misplaced, or used twice"
+                );
+            }
+
+            visit?.Invoke(pointer, level, first);
+            if (level > 0)
+            {
+                branches.Add((pointer, first.ToArray()));
             }
         }
+    }
+
+    /// <summary>Reads both copies of a page.</summary>
+    /// <returns>The place of the damaged one and the bytes of the other; null unless exactly one is sound.</returns>
+    public async Task<(long Damaged, byte[] Sound)?> CompareCopiesAsync(PagePointer pointer, int level)
+    {
+        TreeNode?[] read = await Task.WhenAll(
+            TryReadAsync(pointer with { Copy = 0 }, level),
+            TryReadAsync(pointer with { Block = 0 }, level)
+        );
+        if (read is [{ } one, { } other])
+        {
+            cache.Return(one.Page);
+            cache.Return(other.Page);
+            return null;
+        }
+
+        return (read[0] ?? read[1]) is { } sound
+            ? (read[0] is null ? pointer.Block : pointer.Copy, sound.Page.Memory)
+            : null;
     }
 
     /// <summary>Reads a page or its copy, without adding it to a tree; null if both are damaged.</summary>
@@ -97,13 +135,16 @@ internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>
         foreach (long block in (long[])[pointer.Block, pointer.Copy])
         {
             if (
-                IsInVolume(block)
-                && await disk.TryReadAsync(block * FileLimits.BlockBytes, page.Memory)
+                await ScatteredPage.TryReadAsync(disk, block, page.Memory)
                 && Crc32C.Compute(page.Memory) == pointer.Checksum
                 && page.TryParse(level)
             )
             {
-                var node = new TreeNode(page, level) { Pointer = pointer };
+                var node = new TreeNode(page, level)
+                {
+                    Pointer = pointer,
+                    Copies = level > 0 || pointer.Copy != 0 ? 2 : 1,
+                };
                 node.Children.AddRange(new TreeNode?[level == 0 ? 0 : page.Count]);
                 return node;
             }
@@ -126,7 +167,8 @@ internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>
             );
     }
 
-    private bool IsInVolume(long block) => block > 0 && block <= disk.Size / FileLimits.BlockBytes - TreePage.Blocks;
+    private static string LossOf(PagePointer pointer) =>
+        $"the page at block {ScatteredPage.FirstBlockOf(pointer.Block)} is lost or damaged";
 
     private async Task AttachAsync(PageTree tree, byte[] key, PagePointer pointer, int level)
     {
@@ -152,6 +194,11 @@ internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>
         {
             cache.Add(node);
         }
+        else if (level == 0 && Replaced is not null && TreeKeys.IsApart(parent.LowerBoundOf(index)))
+        {
+            Replaced(LossOf(pointer));
+            cache.Add(node = new TreeNode(cache.Rent(), 0) { Pointer = pointer, IsStandIn = true });
+        }
         else
         {
             node = InPlaceOf(pointer);
@@ -163,21 +210,10 @@ internal sealed class PageLoader(ShareDisk disk, PageCache cache, Action<string>
         node.Pins--;
     }
 
-    private async Task CompareCopiesAsync(PagePointer branch, int level)
-    {
-        foreach (long block in (long[])[branch.Block, branch.Copy])
-        {
-            if (await TryReadAsync(branch with { Block = block, Copy = 0 }, level) is null)
-            {
-                skip!($"the page at block {block} is lost or damaged, but its copy is sound");
-            }
-        }
-    }
-
     // An empty leaf that stays in memory, so that the damage is told once.
     private TreeNode InPlaceOf(PagePointer pointer)
     {
-        string problem = $"the page at block {pointer.Block} is lost or damaged";
+        string problem = LossOf(pointer);
         (skip ?? throw new ShareDamagedException(problem))(problem);
         return new TreeNode(cache.Rent(), 0);
     }

@@ -27,6 +27,9 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
     /// <summary>The pages that the next checkpoint has to write.</summary>
     public int DirtyPages { get; private set; }
 
+    /// <summary>The pages that are free after the next checkpoint.</summary>
+    public int ReleasedPages => _released.Count;
+
     /// <summary>The last record of the log that has emptied a leaf. No leaf is left to remember that record.</summary>
     public long LastDropRecord { get; private set; }
 
@@ -50,7 +53,7 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
         TreeNode leaf = Descend(key);
         Invariant.Holds(leaf.IsLeaf && TreePage.IsValidEntry(key.Length, value.Length));
         MarkDirty(leaf);
-        leaf.Record = record;
+        (leaf.Record, leaf.IsStandIn) = (record, false);
         int index = leaf.Page.Find(key);
         if (index >= 0 && leaf.Page.ValueAt(index).Length == value.Length)
         {
@@ -81,6 +84,21 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
                 Shrink(leaf);
             }
         }
+        else if (leaf.IsStandIn)
+        {
+            MarkDirty(leaf);
+            leaf.Record = record;
+            Shrink(leaf);
+        }
+    }
+
+    /// <summary>Sets a second page aside for the leaf of a key that was just stored.</summary>
+    public void AddCopy(ReadOnlySpan<byte> key)
+    {
+        TreeNode leaf = Descend(key);
+        Invariant.Holds(leaf is { IsLeaf: true, IsDirty: true });
+        CountDirty(2 - leaf.Copies);
+        leaf.Copies = 2;
     }
 
     /// <summary>Gives each changed page a new place, and counts it as unchanged from now on.</summary>
@@ -129,6 +147,7 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
 
         (node.Pointer, node.IsDirty) = (place(node), false);
         CountDirty(-node.Copies);
+        node.Copies = node.Pointer.Copy == 0 ? 1 : 2;
     }
 
     private void CountDirty(int pages)
@@ -149,9 +168,9 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
         }
     }
 
-    private TreeNode NewNode(int level)
+    private TreeNode NewNode(int level, int copies)
     {
-        var node = new TreeNode(cache.Rent(), level);
+        var node = new TreeNode(cache.Rent(), level) { Copies = copies };
         MarkDirty(node);
         return node;
     }
@@ -192,7 +211,7 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
 
         if (node.Parent is null)
         {
-            Root = NewNode(node.Level + 1);
+            Root = NewNode(node.Level + 1, copies: 2);
             Insert(Root, 0, [], s_noPointer, node);
         }
 
@@ -201,7 +220,7 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
 
     private TreeNode SplitOff(TreeNode node, int index)
     {
-        TreeNode right = NewNode(node.Level);
+        TreeNode right = NewNode(node.Level, node.Copies);
         right.Record = node.Record;
         node.Page.MoveTail(index, right.Page);
         if (!node.IsLeaf)
@@ -232,8 +251,8 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
     private bool TryMerge(TreeNode? left, TreeNode? right)
     {
         if (
-            left is not { IsLeaf: true }
-            || right is not { IsLeaf: true }
+            left is not { IsLeaf: true, IsStandIn: false }
+            || right is not { IsLeaf: true, IsStandIn: false }
             || left.Page.UsedBytes + right.Page.UsedBytes > TreePage.Bytes * 3 / 4
         )
         {
@@ -252,7 +271,7 @@ internal sealed class PageTree(PageCache cache, TreeNode root)
         Discard(node);
         if (node.Parent is not { } parent)
         {
-            Root = NewNode(level: 0);
+            Root = NewNode(level: 0, copies: 1);
             return;
         }
 

@@ -44,8 +44,14 @@ internal sealed class TreeNode(TreePage page, int level) : ILinked<TreeNode>
 
     public TreeNode? Next { get; set; }
 
-    /// <summary>The pages that a checkpoint writes for it.</summary>
-    public int Copies => IsLeaf ? 1 : 2;
+    /// <summary>The free pages that are set aside for it while it is dirty.</summary>
+    public int Copies { get; set; } = level == 0 ? 1 : 2;
+
+    /// <summary>It is an empty leaf in place of one that is lost, and whose place it still has.</summary>
+    public bool IsStandIn { get; set; }
+
+    /// <summary>Only the data of small files can lie below it.</summary>
+    public bool IsApart => Parent is { } parent && TreeKeys.IsApart(parent.LowerBoundOf(IndexInParent));
 
     public int IndexInParent => Parent!.Children.IndexOf(this);
 

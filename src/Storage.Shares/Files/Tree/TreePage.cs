@@ -13,9 +13,9 @@ internal readonly ref struct TreeEntry(ReadOnlySpan<byte> key, ReadOnlySpan<byte
 }
 
 /// <summary>Where a page lies: block i64, block of the copy i64, CRC-32C u32.</summary>
-/// <param name="Block">The page's first block; 0 for none.</param>
-/// <param name="Copy">The same for a branch's second copy. One lost block must not hide all that lies below a branch.
-/// It is 0 for a leaf.</param>
+/// <param name="Block">The page's first block, or the place of a <see cref="ScatteredPage"/>; 0 for none.</param>
+/// <param name="Copy">The same for its second copy, so that one lost block does not hide many files. Every branch has
+/// one. In a redundant share so have the leaves, except those with only the data of small files.</param>
 /// <param name="Checksum">The page's checksum.</param>
 internal readonly record struct PagePointer(long Block, long Copy, uint Checksum)
 {

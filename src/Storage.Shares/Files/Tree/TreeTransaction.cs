@@ -91,16 +91,21 @@ internal sealed class TreeTransaction(PageTree tree)
     public void Prepare()
     {
         // A removal of a missing key is left out: once its leaf is dropped, it would lead to a page that is not read.
-        Changes.RemoveAll(change => LeafOf(change.Key).Page.Find(change.Key) < 0 && change.Value is null);
+        // A stand-in goes with the first removal. No transaction removes the data of two small files.
+        Changes.RemoveAll(change =>
+            LeafOf(change.Key) is { IsStandIn: false } leaf && leaf.Page.Find(change.Key) < 0 && change.Value is null
+        );
         int bytes = 0;
         foreach ((byte[] key, byte[]? value) in Changes)
         {
             bytes += key.Length + (value?.Length ?? 0);
         }
 
-        // On each level a page and its new or merged neighbour, and branches have two copies.
+        // On each level a page and its new or merged neighbour, and most pages have two copies.
         int leaves = Math.Min(_leaves.Count, Changes.Count);
-        MostDirtiedPages = (leaves * (2 + (4 * tree.Root.Level))) + (bytes / (TreePage.Bytes / 4)) + 2;
+        int copies = _leaves.Exists(static leaf => leaf.Copies == 2) ? 2 : 1;
+        MostDirtiedPages =
+            (leaves * ((2 * copies) + (4 * tree.Root.Level))) + (copies * (bytes / (TreePage.Bytes / 4))) + 2;
     }
 
     /// <summary>Changes the tree, after <see cref="Prepare"/>.</summary>

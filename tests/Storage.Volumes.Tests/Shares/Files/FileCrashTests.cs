@@ -11,14 +11,16 @@ public sealed class FileCrashTests
     [InlineData(16)]
     [InlineData(22)]
     public void ACrashAtAnyWriteOfAShortRunLosesNothingAcknowledged(int order) =>
-        ShareBench.Run(order, bench => CrashAsync(bench, bench.NewVolume(order), users: 1, steps: 30, oneIn: 1));
+        ShareBench.RunInBothFormats(order, bench =>
+            CrashAsync(bench, bench.NewVolume(order), users: 1, steps: 30, oneIn: 1)
+        );
 
     [Fact]
     [Sweep]
     public void CrashesAtRandomPointsOfLongRunsLoseNothingAcknowledgedOrSeen()
     {
         bool hasGoneRound = false;
-        ShareBench.Run(Effort.Seeds(1, 20), async (bench, seed) =>
+        ShareBench.RunInBothFormats(Effort.Seeds(1, 20), async (bench, seed) =>
         {
             CrashableVolume volume = bench.NewVolume(seed % 2 == 0 ? 22 : 16);
             volume.IgnoresDiscards = seed % 3 != 0;
@@ -31,7 +33,7 @@ public sealed class FileCrashTests
 
     [Fact]
     public void ACrashAtAnyWriteOfTheFirstMountLeavesAnEmptyShare() =>
-        ShareBench.Run(Effort.SeedsOfEveryRun(4), async (bench, _) =>
+        ShareBench.RunInBothFormats(Effort.SeedsOfEveryRun(4), async (bench, _) =>
         {
             CrashableVolume volume = bench.NewVolume(16);
             var images = new List<CrashableVolume> { volume.Crash() };

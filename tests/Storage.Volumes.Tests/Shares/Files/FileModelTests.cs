@@ -10,12 +10,14 @@ public sealed partial class FileModelTests
     [Fact]
     [Sweep]
     public void RandomOperationsAgreeWithAModelAndLeakNothing() =>
-        ShareBench.Run(Effort.Seeds(2, 40, first: 2), (bench, seed) => RunUsersAsync(bench, seed, longNames: 0));
+        ShareBench.RunInBothFormats(Effort.Seeds(2, 40, first: 2), (bench, seed) =>
+            RunUsersAsync(bench, seed, longNames: 0)
+        );
 
     [Fact]
     [Sweep]
     public void RandomOperationsAgreeWithAModelInATreeOfThreeLevels() =>
-        ShareBench.Run(Effort.Seeds(1, 6), (bench, seed) => RunUsersAsync(bench, seed, longNames: 3000));
+        ShareBench.RunInBothFormats(Effort.Seeds(1, 6), (bench, seed) => RunUsersAsync(bench, seed, longNames: 3000));
 
     [Fact]
     public void AListingMeetsEachLastingEntryOnceWhileOthersComeGoAndAreRenamed() => ShareBench.Run(1, async bench =>

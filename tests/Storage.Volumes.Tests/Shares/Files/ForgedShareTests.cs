@@ -43,9 +43,10 @@ public sealed class ForgedShareTests
             images.AddRange((await SampleShare.MakeAsync(bench)).Blocks.Select(pair => (pair.Key, pair.Value)))
         );
         int noticed = 0;
-        ShareBench.Run(Effort.Seeds(sample, 30 * sample), async (bench, _) =>
+        ShareBench.Run(Effort.Seeds(sample, 30 * sample), async (bench, seed) =>
         {
             CrashableVolume volume = bench.NewVolume(16);
+            bench.IsRedundant = seed % 2 == 0;
             images.ForEach(block => volume.Blocks.Add(block.Block, block.Bytes));
             if (part == "entries")
             {

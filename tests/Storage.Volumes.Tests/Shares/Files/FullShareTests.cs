@@ -12,7 +12,7 @@ public sealed class FullShareTests
     [InlineData(22, 2000)]
     [InlineData(16, 9000)]
     public void AFullShareRefusesCleanlyAndGetsItsSpaceBack(int order, int fileBytes) =>
-        ShareBench.Run(order, async bench =>
+        ShareBench.RunInBothFormats(order, async bench =>
         {
             CrashableVolume volume = bench.NewVolume(order);
             ShareFileSystem share = await bench.MountAsync(volume);
@@ -44,7 +44,7 @@ public sealed class FullShareTests
     [Fact]
     [Sweep]
     public void ScatteredFilesCanBeRemovedFromAFullShareWithADeepTreeAlsoAfterACrash() =>
-        ShareBench.Run(Effort.Seeds(1, 12), async (bench, seed) =>
+        ShareBench.RunInBothFormats(Effort.Seeds(1, 12), async (bench, seed) =>
         {
             CrashableVolume volume = bench.NewVolume(seed % 2 == 0 ? 22 : 16);
             ShareFileSystem share = await bench.MountAsync(volume, bench.Options(new PageCache(64, 64)));
@@ -76,7 +76,7 @@ public sealed class FullShareTests
     [InlineData(16)]
     [InlineData(22)]
     public void RenamesToLongerNamesLeaveAFullShareTheRoomThatRemovalsNeed(int order) =>
-        ShareBench.Run(order, async bench =>
+        ShareBench.RunInBothFormats(order, async bench =>
         {
             CrashableVolume volume = bench.NewVolume(order);
             ShareFileSystem share = await bench.MountAsync(volume);
@@ -98,7 +98,7 @@ public sealed class FullShareTests
         });
 
     [Fact]
-    public void AFullShareUsesTheSpaceThatItsVolumeGains() => ShareBench.Run(1, async bench =>
+    public void AFullShareUsesTheSpaceThatItsVolumeGains() => ShareBench.RunInBothFormats(1, async bench =>
         {
             CrashableVolume volume = bench.NewVolume();
             ShareFileSystem share = await bench.MountAsync(volume);
@@ -117,7 +117,8 @@ public sealed class FullShareTests
         });
 
     [Fact]
-    public void InAFullPoolFilesAreRemovedFromTheReserveAndNothingGrows() => ShareBench.Run(1, async bench =>
+    public void InAFullPoolFilesAreRemovedFromTheReserveAndNothingGrows() =>
+        ShareBench.RunInBothFormats(1, async bench =>
         {
             CrashableVolume volume = bench.NewVolume();
             ShareFileSystem share = await bench.MountAsync(volume);
@@ -138,7 +139,7 @@ public sealed class FullShareTests
         });
 
     [Fact]
-    public void WithoutAReserveAShareStopsAndCanBeMountedForReading() => ShareBench.Run(1, async bench =>
+    public void WithoutAReserveAShareStopsAndCanBeMountedForReading() => ShareBench.RunInBothFormats(1, async bench =>
         {
             CrashableVolume volume = bench.NewVolume();
             ShareFileSystem share = await bench.MountAsync(volume);

@@ -23,6 +23,27 @@ internal sealed class ShareBench
 
     public TimeProvider Time => _loop.TimeProvider;
 
+    /// <summary>Whether shares may have the second format, also those that are mounted already.</summary>
+    public bool IsRedundant { get; set; }
+
+    public static void RunInBothFormats(int seed, Func<ShareBench, Task> test) =>
+        RunInBothFormats([seed], (bench, _) => test(bench));
+
+    public static void RunInBothFormats(IEnumerable<int> seeds, Func<ShareBench, int, Task> test)
+    {
+        foreach (int seed in seeds)
+        {
+            foreach (bool isRedundant in (bool[])[false, true])
+            {
+                Run(seed, bench =>
+                {
+                    bench.IsRedundant = isRedundant;
+                    return test(bench, seed);
+                });
+            }
+        }
+    }
+
     public static void Run(int seed, Func<ShareBench, Task> test)
     {
         var bench = new ShareBench(seed);
@@ -42,7 +63,10 @@ internal sealed class ShareBench
         }
         catch (Exception e)
         {
-            throw new InvalidOperationException($"seed={seed} step={bench._loop.Steps}", e);
+            throw new InvalidOperationException(
+                $"seed={seed} step={bench._loop.Steps} redundant={bench.IsRedundant}",
+                e
+            );
         }
     }
 
@@ -57,7 +81,8 @@ internal sealed class ShareBench
     public CrashableVolume NewVolume(int objectOrder = 22, long size = FileLimits.SmallestShare) =>
         new(_loop, Random.Next(), size, objectOrder) { Buffers = Buffers };
 
-    public MountOptions Options(PageCache? cache = null) => new(Time, Random, cache ?? new PageCache());
+    public MountOptions Options(PageCache? cache = null) =>
+        new(Time, Random, cache ?? new PageCache()) { MayUpgrade = () => IsRedundant };
 
     /// <summary>Mounts a volume to which no client of an earlier mount comes back.</summary>
     public async Task<ShareFileSystem> MountAsync(CrashableVolume volume, MountOptions? options = null)
@@ -104,7 +129,7 @@ internal sealed class ShareBench
     {
         await share.EmptyAsync(Inode.RootNumber);
         await SettleAsync(share);
-        List<BlockRun> runs = await share.Parts.Store.ListRunsAsync(KeyKind.PageRun);
+        List<BlockRun> runs = await RunsOfTreeAsync(share);
         ShareUsage usage = (await share.GetUsageAsync()).Ok();
         Assert.Equal((1, runs.Sum(run => (long)run.Bytes)), (usage.Files, usage.TotalBytes - usage.FreeBytes));
         await ExpectSoundAsync(volume);
@@ -113,11 +138,23 @@ internal sealed class ShareBench
     /// <summary>Expects that the volume has data only where superblocks, log and tree lie.</summary>
     public static async Task ExpectDiscardedAsync(ShareFileSystem share, CrashableVolume volume)
     {
-        List<BlockRun> runs = await share.Parts.Store.ListRunsAsync(KeyKind.PageRun);
+        List<BlockRun> runs = await RunsOfTreeAsync(share);
         long first = share.Parts.Store.Layout.FirstZone * share.Parts.Store.Layout.ZoneBlocks;
         Assert.DoesNotContain(volume.Blocks.Keys, block =>
             block >= first && !runs.Exists(run => run.Start <= block && block < run.End)
         );
+    }
+
+    private static async Task<List<BlockRun>> RunsOfTreeAsync(ShareFileSystem share)
+    {
+        MetadataStore store = share.Parts.Store;
+        List<BlockRun> runs = await store.ListRunsAsync(KeyKind.PageRun);
+        await foreach (TreeChange entry in store.ScanAsync(TreeKeys.Of(TreeKeys.Share, KeyKind.ScatteredPage)))
+        {
+            runs.AddRange(ScatteredPage.Decode(new(entry.Key, entry.Value), store.Layout, store.Disk.Size).Runs);
+        }
+
+        return runs;
     }
 }
 
