@@ -66,12 +66,14 @@ internal static class ShareQueryCommands
 
     private static LongTable Show(Share[] shares)
     {
-        var table = new LongTable("NAME", ">SIZE", ">PORT", "STATE", "GATEWAY", "ADMITS");
+        var table = new LongTable("NAME", ">SIZE", ">USED", ">FREE", ">PORT", "STATE", "GATEWAY", "ADMITS");
         foreach (Share share in shares)
         {
             table.Row(
                 share.FullName,
                 Amount.Bytes(share.Size),
+                ShareFill.UsedOf(share),
+                ShareFill.FreeOf(share),
                 share.Port == 0 ? "" : $"{share.Port}",
                 share.State.Replace('_', ' '),
                 share.Gateway,
@@ -87,6 +89,9 @@ internal static class ShareQueryCommands
         (string Label, string Value)[] rows =
         [
             ("size", $"{Amount.Bytes(share.Size)} ({share.Size} bytes){(share.Encrypted ? ", encrypted" : "")}"),
+            ("used", ShareFill.UsedOf(share)),
+            ("free", ShareFill.FreeOf(share)),
+            ("files", share.HasFiles ? Amount.Count(share.Files) : ""),
             ("stored", $"{Amount.Bytes(share.Stored)}, with its snapshots"),
             ("uuid", share.Uuid),
             ("created", share.Created),

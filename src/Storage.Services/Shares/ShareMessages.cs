@@ -4,6 +4,7 @@ using Storage.Block;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Contracts;
+using Storage.Shares;
 using Storage.Volumes;
 
 namespace Storage.Services;
@@ -38,8 +39,14 @@ public static class ShareMessages
     internal static ShareRecord? RecordOf(ClusterMap map, VolumeInfo info) =>
         ShareRecord.FindStored(map, info.Uuid) is { } record && VolumeShares.IsRecordOf(record, info) ? record : null;
 
-    internal static async Task<Share> DescribeAsync(VolumeStore store, VolumeInfo info, CancellationToken cancellation)
+    internal static async Task<Share> DescribeAsync(
+        VolumeStore store,
+        VolumeInfo info,
+        CancellationToken cancellation,
+        bool measures = false
+    )
     {
+        ShareMark? mark = await ShareFill.FindAsync(store, info, measures, cancellation);
         ClusterMap map = store.Client.Map!;
         ShareRecord? record = RecordOf(map, info);
         Contracts.Volume volume = VolumeMessages.Describe(info);
@@ -57,6 +64,7 @@ public static class ShareMessages
                 : volume.MirrorCopy ? "mirror_copy"
                 : record is null ? "no_port"
                 : record.IsPaused ? "paused"
+                : mark is { Damage.Length: > 0 } ? "damaged"
                 : "served",
             Port = record?.Port ?? 0,
             Rules = { record?.Rules.Select(Describe) ?? [] },
@@ -83,6 +91,7 @@ public static class ShareMessages
         }
 
         share.Notice = NoticeOf(share, volume);
+        ShareFill.Add(share, mark);
         return share;
     }
 

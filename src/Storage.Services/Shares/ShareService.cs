@@ -76,7 +76,7 @@ public sealed class ShareService(ServiceContext context)
     public async Task<Share> GetAsync(GetShareRequest request, Caller caller, CancellationToken cancellation)
     {
         VolumeInfo info = await ShareRequests.FindAsync(context, caller, request.Volume, Access.Read, cancellation);
-        Share share = await ShareMessages.DescribeAsync(Store, info, cancellation);
+        Share share = await ShareMessages.DescribeAsync(Store, info, cancellation, request.Measure);
         if (request.Measure)
         {
             share.Stored = (await Store.Usage.MeasureAsync(info.Name.Pool, [info.Name], cancellation)).Sum(usage =>
