@@ -68,18 +68,18 @@ class Systemd(HostsCase):
         self.assertIn("smartctl", self.on(host, "runuser -u storage-osd -- cat /run/storage-smart/loop*"))
         self.assertEqual("", self.on(host, "systemctl list-units --failed --no-legend 'storage*'"))
 
-    def found(self, package: str) -> None:
+    def found(self, package: str, hosts: tuple[int, ...] = HOSTS) -> None:
         """A cluster in which only the first host has a monitor."""
         self.containers: dict[int, subprocess.Popen[bytes]] = {}
-        self.boot("--bare", "--hosts", "3")
+        self.boot("--bare", "--hosts", str(len(hosts)))
         (self.data / "shared").mkdir()
         shutil.copy(os.environ["PACKAGE"], self.data / "shared/new.deb")
         shutil.copy(os.environ["PACKAGE_1_3"], self.data / "shared/old.deb")
-        for host in HOSTS:
+        for host in hosts:
             self.switch_on(host)
             self.on(host, f"dpkg --force-unsafe-io --install {package}")
         join = self.on(1, f"storage cluster create --address {self.address(1)} --mons 1").strip()
-        for host in HOSTS:
+        for host in hosts:
             self.on(host, f"{join if host > 1 else 'true'}; storage osd add /dev/rda")
         self.healthy()
 
@@ -99,6 +99,31 @@ class Systemd(HostsCase):
             self.check_units(host)
         self.assertEqual([], self.ask(1, "incident save one.incident")["missing"])
         bucket.verify()
+
+    def running(self, host: int) -> str:
+        return self.on(host, "systemctl list-units --state=running,failed,activating --no-legend 'storage*.service'")
+
+    def test_crashes_are_told_and_a_removed_node_stays_silent(self) -> None:
+        self.found("new.deb", (*HOSTS, 4))
+        for count in 1, 2, 3:
+            self.on(2, "systemctl kill --signal=KILL storage-osd@1")
+            until(f"crash {count}", lambda count=count: self.on(1, "storage health crashes").count("osd.1") >= count)
+        until("the warning", lambda: "DAEMON_CRASHING" in self.codes())
+        self.healthy()
+        self.on(1, "storage node rm host3")
+        until("the end of its daemons", lambda: self.running(3) == "", explain=lambda: self.running(3))
+        self.switch_off(3)
+        self.switch_on(3)
+        self.on(3, "systemctl is-system-running --wait || true")
+        self.assertEqual("", self.running(3))
+        self.healthy()
+        self.on(3, "storage node stop; find /var/lib/storage -mindepth 1 -delete")
+        self.on(3, f"{self.on(1, 'storage token create --mons 1').strip()}; storage osd add --wipe /dev/rda")
+        self.healthy()
+        self.switch_off(3)
+        self.switch_on(3)
+        self.healthy()
+        self.assertNotIn("failed", self.running(3))
 
     def test_release_1_3_is_upgraded_taken_back_and_upgraded(self) -> None:
         self.found("old.deb")
