@@ -158,7 +158,7 @@ public sealed class GatewayCore : IVolumeProvider
         bool hasMirrors = map.Pools.Any(pool => pool.Application == PoolInfo.MirrorApplication);
         using var round = new PoolRound(Store);
         List<IEnumerable<VolumeName>> names = await round.EachAsync<IEnumerable<VolumeName>>(
-            ReadablePools(map).Where(VolumeName.MayHoldVolumes),
+            ReadablePools(map).Where(VolumeName.IsListed),
             // Tools open each volume that they are shown, and a mirror's copy would be refused.
             async pool =>
                 hasMirrors

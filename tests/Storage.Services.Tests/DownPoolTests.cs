@@ -264,6 +264,23 @@ public sealed class DownPoolTests : IDisposable
         });
 
     [Fact]
+    public void TheSharesOfAPoolWithoutAnApplicationAreListedAndItsTrashIsPurged() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await Store.Trash.TrashOrRemoveAsync(Name("disk"), TimeSpan.Zero, withSnapshots: true);
+            await new ShareCreation(Store).CreateAsync(Name("team"), ShareCreation.SmallestSize, null, null, null, default);
+            _backups.Cluster.Cluster.EditPool(pool => pool with { Application = "" });
+            await _world.UntilAsync(() => Task.FromResult(Store.Client.Map!.FindPool("pool")!.Application == ""));
+
+            PurgeResult result = await _services.Trash.PurgeExpiredAsync(new(), Caller.Self, default);
+            ShareList shares = await _services.ShareListing.ListAsync(new(), Caller.Self, default);
+
+            Assert.Equal("pool/disk", Assert.Single(result.Purged).FullName);
+            Assert.Equal("pool/team", Assert.Single(shares.Shares).FullName);
+        });
+
+    [Fact]
     public void JobsThatWaitForTheirPoolLeaveTheirPlacesToOthers() =>
         _world.Run(async () =>
         {

@@ -99,7 +99,7 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
     {
         using var round = new PoolRound(NewStore());
         List<Tuple<long, int>> counts = await round.EachAsync<Tuple<long, int>>(
-            client.Map!.VisiblePools.Where(VolumeName.MayHoldVolumes),
+            client.Map!.VisiblePools.Where(VolumeName.IsListed),
             async pool => new(pool.Id, (await round.Store.ListAsync(pool.Name, cancellation)).Count)
         );
         return counts.ToDictionary(count => count.Item1, count => count.Item2);

@@ -21,7 +21,7 @@ public sealed class ShareListing(ServiceContext context)
         await context.Rights.RequireAsync(caller, static (_, _) => true, "an identity", cancellation);
         ClusterMap map = await context.Client.ConfirmMapAsync(cancellation);
         ReadableVolumes readable = await ReadableVolumes.OfAsync(context, caller, cancellation);
-        IEnumerable<PoolInfo> pools = map.VisiblePools.Where(VolumeName.MayHoldVolumes);
+        IEnumerable<PoolInfo> pools = map.VisiblePools.Where(VolumeName.IsListed);
         if (request.Pool.Length > 0)
         {
             string named = ReadableVolumes.PoolOf(request.Pool);

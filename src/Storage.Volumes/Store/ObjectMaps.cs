@@ -23,7 +23,7 @@ public sealed class ObjectMaps(VolumeStore store)
         var done = new List<VolumeName>();
         var round = new VolumeRound(failed);
         using var pools = new PoolRound(store, PoolRound.ChorePatience);
-        foreach (PoolInfo pool in map.Pools.Where(VolumeName.MayHoldVolumes))
+        foreach (PoolInfo pool in map.Pools.Where(VolumeName.IsListed))
         {
             await round.TryAsync($"the volumes of pool {pool.Name} were not listed", () => CompletePoolAsync(pool));
         }

@@ -265,7 +265,7 @@ public sealed class VolumeTrash(VolumeStore store)
         using var pools = new PoolRound(store, PoolRound.ChorePatience);
         VolumeTrash trash = pool is null ? pools.Store.Trash : this;
         foreach (
-            string name in pool is null ? map.Pools.Where(VolumeName.MayHoldVolumes).Select(one => one.Name) : [pool]
+            string name in pool is null ? map.Pools.Where(VolumeName.IsListed).Select(one => one.Name) : [pool]
         )
         {
             await round.TryAsync($"the trash of pool {name} was not emptied", () => PurgePoolAsync(name));
