@@ -269,7 +269,14 @@ public sealed class DownPoolTests : IDisposable
         {
             await _world.CreateAsync("disk", 1);
             await Store.Trash.TrashOrRemoveAsync(Name("disk"), TimeSpan.Zero, withSnapshots: true);
-            await new ShareCreation(Store).CreateAsync(Name("team"), ShareCreation.SmallestSize, null, null, null, default);
+            await new ShareCreation(Store).CreateAsync(
+                Name("team"),
+                ShareCreation.SmallestSize,
+                null,
+                null,
+                null,
+                default
+            );
             _backups.Cluster.Cluster.EditPool(pool => pool with { Application = "" });
             await _world.UntilAsync(() => Task.FromResult(Store.Client.Map!.FindPool("pool")!.Application == ""));
 

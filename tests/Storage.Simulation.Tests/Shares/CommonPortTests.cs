@@ -318,6 +318,42 @@ public sealed class CommonPortTests
                 CallAsync(100_005, 1, to => to.WriteOpaque(Encoding.ASCII.GetBytes(path)));
         });
 
+    [Fact]
+    public void NoIntroductionStopsAShareAndOnlyAFrontMayMakeOne() =>
+        _world.Run(async () =>
+        {
+            Nfs4Mount holder = _world.Mount("holder");
+            MountedFile locked = await LockAsync(holder);
+            ShareTenure tenure = (await _world.Gateway.ConnectAsync())!;
+            NfsConnection front = tenure.Server.Connect(Trusted with { BehindFront = _world.Uuid });
+            var random = new Random(1);
+            byte[] call = [];
+            for (int i = 0; i < 3000; i++)
+            {
+                using var writer = new XdrWriter();
+                var owner = new ClientOwner($"{random.Next(3):X32}", "fuzzed", (ulong)random.Next(2));
+                (ulong, ChannelLimits)[] sessions = [.. Enumerable.Repeat((1UL, ChannelLimits.Most), random.Next(10))];
+                ClientIntroduction told = new(
+                    (ulong)random.Next(8),
+                    owner,
+                    Lease,
+                    (ulong)random.Next(9),
+                    random.Next(2) == 0,
+                    sessions
+                );
+                call = (told with { MayLeave = random.Next(3) == 0 }).WriteCall(writer, 1).ToArray();
+                call[random.Next(40, call.Length)] ^= (byte)(random.Next(2) << random.Next(8));
+                Assert.NotNull(await TestGateway.TryCallAsync(tenure, front, random.Next(9) == 0 ? call[..^4] : call));
+                await _world.WaitAsync(TimeSpan.FromMilliseconds(5));
+            }
+
+            byte[] refusal = (await TestGateway.TryCallAsync(tenure, tenure.Server.Connect(Trusted), call))!;
+            Assert.Equal((byte)RpcAcceptance.ProgramUnavailable, refusal[^1]);
+            Assert.InRange(tenure.Server.Clients, 2, 500);
+            await holder.UnlockAsync(locked);
+            Assert.Empty(_world.Gateway.Warnings);
+        });
+
     private static Nfs4Mount Beside(Nfs4Mount other, string path) => new(other.Connection) { Path = path };
 
     private static async Task<string[]> NamesAsync(Nfs4Mount mount) =>

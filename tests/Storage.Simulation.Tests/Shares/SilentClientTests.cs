@@ -86,23 +86,21 @@ public sealed class SilentClientTests
         });
 
     [Fact]
-    [Trait("Length", "long")]
     public void ItsStateEndsAfterADayAndTheShareIsClosed() =>
-        _world.Volumes.Cluster.Loop.Run(
-            async () =>
-            {
-                await _world.Mount("web7").OpenAsync(null, "f");
-                _world.Gateway.Close();
+        _world.Run(async () =>
+        {
+            await _world.Mount("web7").OpenAsync(null, "f");
+            NfsServer server = (await _world.Gateway.ConnectAsync())!.Server;
+            _world.Gateway.Close();
 
-                await _world.WaitAsync(TimeSpan.FromHours(23.9));
-                Assert.True(_world.Gateway.IsOpen);
-                await _world.WaitAsync(TimeSpan.FromHours(0.2));
+            server.Tick(TimeSpan.FromDays(1) - (2 * Lease));
+            await _world.WaitAsync(Lease);
+            Assert.True(_world.Gateway.IsOpen);
+            await _world.WaitAsync(2 * Lease);
 
-                Assert.False(_world.Gateway.IsOpen);
-                Assert.EndsWith("it has been silent for a day", _world.Gateway.Log[^1], StringComparison.Ordinal);
-            },
-            TimeSpan.FromDays(2)
-        );
+            Assert.False(_world.Gateway.IsOpen);
+            Assert.EndsWith("it has been silent for a day", _world.Gateway.Log[^1], StringComparison.Ordinal);
+        });
 
     [Fact]
     public void ItGivesWayWhenOthersNeedTheMemory()

@@ -13,6 +13,7 @@ internal sealed class ClientTable(Random random, int mostClients)
 
     private readonly Dictionary<ulong, Nfs4Client> _byId = [];
     private readonly Dictionary<(string Name, bool IsConfirmed), Nfs4Client> _byName = [];
+    private long _arrivals;
 
     public int Count => _byId.Count;
 
@@ -48,7 +49,7 @@ internal sealed class ClientTable(Random random, int mostClients)
         }
 
         // Ids are drawn, so that those of an earlier server are unknown here, and no client can guess another's.
-        var client = new Nfs4Client(DrawNumber(), owner, user, host, lease);
+        var client = new Nfs4Client(DrawNumber(), owner, user, host, lease) { Arrival = ++_arrivals };
         _byId.Add(client.Id, client);
         _byName.Add((owner.Name, false), client);
         return client;
@@ -64,6 +65,7 @@ internal sealed class ClientTable(Random random, int mostClients)
 
         var client = new Nfs4Client(told.Id, told.Owner, user: 0, host, told.Lease)
         {
+            Arrival = ++_arrivals,
             IsConfirmed = true,
             Introduction = new IntroducedClient(DrawNumber()),
         };

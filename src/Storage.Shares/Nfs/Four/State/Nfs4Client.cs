@@ -34,6 +34,9 @@ internal sealed class Nfs4Client(ulong id, ClientOwner owner, uint user, string 
 
     public ulong HostHash { get; } = HashOf(host);
 
+    /// <summary>Counts the clients of its server.</summary>
+    public long Arrival { get; init; }
+
     /// <summary>How it comes if it uses a front; null if it speaks to this server itself.</summary>
     public IntroducedClient? Introduction { get; init; }
 
@@ -108,10 +111,10 @@ internal sealed class Nfs4Client(ulong id, ClientOwner owner, uint user, string 
     public void Tick(TimeSpan passed) =>
         (WasAnswered, Silence) = (false, Requests > 0 ? TimeSpan.Zero : Silence + passed);
 
-    /// <summary>Whether another client is a life of this one that has lost nothing, on a machine that has not
-    /// restarted since.</summary>
+    /// <summary>Whether another client is an earlier life of this one that has lost nothing, on a machine that has
+    /// not restarted since.</summary>
     public bool IsHeirOf(Nfs4Client other) =>
-        other != this && !other.IsGone && Introduction is not null && other.Owner == owner;
+        other.Arrival < Arrival && !other.IsGone && Introduction is not null && other.Owner == owner;
 
     /// <summary>Finds one of its states.</summary>
     /// <param name="stateId">What the client has sent.</param>
