@@ -34,12 +34,8 @@ internal sealed class ShareGauge(VolumeStore store, ShareVolume volume, Action<s
         }
     }
 
-    /// <summary>Writes the last figures, before the share is unmounted.</summary>
-    public async Task FinishAsync(ShareFileSystem files)
-    {
-        await _recording;
-        await RecordAsync(files, isExact: true);
-    }
+    /// <summary>Writes the last figures. The share may be unmounted meanwhile.</summary>
+    public Task FinishAsync(ShareFileSystem files) => Task.WhenAll(_recording, RecordAsync(files, isExact: true));
 
     /// <summary>Notes why the share cannot be mounted.</summary>
     public Task NoteDamageAsync(ShareDamagedException damage) => WriteAsync(new(default, damage.Message));

@@ -23,16 +23,17 @@ public sealed class ShareTenure : INfsHost, ICallServer, IDisposable
     private readonly ShareFileSystem _files;
     private readonly TimeProvider _time;
     private readonly ShareContext _context;
+    private readonly ShareGauge _gauge;
     private NfsServer _server = null!;
     private TaskCompletionSource? _changed;
     private long _tickedAt;
     private int _calls;
     private bool _isEnding;
 
-    private ShareTenure(ShareVolume volume, ShareFileSystem files, ShareContext context)
+    private ShareTenure(ShareVolume volume, ShareFileSystem files, ShareContext context, ShareGauge gauge)
     {
         (_volume, _files, _context, _time) = (volume, files, context, context.Core.Store.Time);
-        _tickedAt = _time.GetTimestamp();
+        (_tickedAt, _gauge) = (_time.GetTimestamp(), gauge);
         files.Stopped += reason =>
         {
             Failure = reason;
@@ -146,6 +147,7 @@ public sealed class ShareTenure : INfsHost, ICallServer, IDisposable
             Incarnation = volume.Incarnation,
             RefusesChangesFor = hasRunOutOfRoom ? s_withoutRoom : TimeSpan.Zero,
             StoresReceipts = () => store.Client.Map!.Level >= FormatLevel.ShareReceipts,
+            MayUpgrade = () => store.Client.Map!.Level >= FormatLevel.RedundantShares,
             Damaged = problem =>
             {
                 if (!volume.IsLost)
@@ -155,16 +157,19 @@ public sealed class ShareTenure : INfsHost, ICallServer, IDisposable
             },
         };
         var disk = new ShareDisk(volume.Limited, volume.Unlimited, volume.Limits);
-        ShareFileSystem files = await ShareFileSystem.MountAsync(disk, options);
-        var tenure = new ShareTenure(volume, files, context);
+        var gauge = new ShareGauge(store, volume, context.Log);
+        ShareTenure? tenure = null;
         try
         {
+            ShareFileSystem files = await ShareFileSystem.MountAsync(disk, options);
+            tenure = new ShareTenure(volume, files, context, gauge);
             tenure._server = await NfsServer.StartAsync(files, tenure, options, context.Lease(), context.Memory);
             return tenure;
         }
-        catch
+        catch (Exception e)
         {
-            tenure.Dispose();
+            tenure?.Dispose();
+            await (e is ShareDamagedException damage ? gauge.NoteDamageAsync(damage) : Task.CompletedTask);
             throw;
         }
     }
@@ -178,6 +183,7 @@ public sealed class ShareTenure : INfsHost, ICallServer, IDisposable
         if (_volume.IsOwned && Failure is null)
         {
             _files.Tick();
+            _gauge.Tick(_files);
             _server.Tick(
                 StarvedConnections > 0 ? TimeSpan.Zero
                 : passed < s_longestTick ? passed
@@ -199,7 +205,10 @@ public sealed class ShareTenure : INfsHost, ICallServer, IDisposable
             await Task.Delay(TimeSpan.FromMilliseconds(5), _time);
         }
 
-        await (_volume.IsOwned && _calls == 0 ? _files.UnmountAsync() : Task.CompletedTask);
+        if (_volume.IsOwned && _calls == 0)
+        {
+            await Task.WhenAll(_gauge.FinishAsync(_files), _files.UnmountAsync());
+        }
     }
 
     private async ValueTask WhenOwnedAsync(bool isNew)

@@ -105,6 +105,34 @@ public sealed class LostFileTests
         });
 
     [Fact]
+    public void ADescriptionHasTheFillOrSaysThatTheShareCannotBeMounted() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync();
+            var request = new GetShareRequest { Volume = Team, Measure = true };
+            Share sound = await Services.Shares.GetAsync(request, Caller.Self, default);
+            Assert.Equal(
+                ("served", (4 << 20) + (10 * Block), 24 << 20, 5),
+                (sound.State, sound.Used, sound.Used + sound.Free, sound.Files)
+            );
+            await Services.Shares.CreateAsync(
+                new() { Volume = "pool/broken", Size = ShareCreation.SmallestSize },
+                Caller.Self,
+                default
+            );
+            await _world.WriteAsync("pool/broken", 7);
+
+            await new Storage.Shares.ShareSurvey(_world.Store).RunAsync(default);
+
+            ShareList list = await Services.ShareListing.ListAsync(new(), Caller.Self, default);
+            Assert.Equal(
+                [("damaged", false, 0), ("served", true, sound.Used)],
+                list.Shares.Select(share => (share.State, share.HasUsed, share.Used))
+            );
+            Assert.Contains("'storage share salvage pool/broken NEW'", list.Shares[0].Notice, StringComparison.Ordinal);
+        });
+
+    [Fact]
     public void ARepairDiscardsLostBytesThatNoFileHasAndLeavesSnapshotsAlone()
     {
         long dead = ShareLayout.Ring;
