@@ -9,6 +9,10 @@
   <!-- NVMe/TCP and its discovery -->
   <port protocol="tcp" port="4420" />
   <port protocol="tcp" port="8009" />
+  <!-- NFS for all shares, and the portmapper that clients of NFS 3 ask for that port -->
+  <port protocol="tcp" port="2049" />
+  <port protocol="tcp" port="111" />
+  <port protocol="udp" port="111" />
   <!-- NFS, one port for each share -->
   <port protocol="tcp" port="20490-21489" />
   <protocol value="vrrp" />

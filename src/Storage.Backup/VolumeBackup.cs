@@ -83,6 +83,10 @@ public sealed record VolumeBackup
     /// <summary>True if the volume is a share; null for others.</summary>
     public bool? IsShare { get; init; }
 
+    /// <summary>A share's port and rules, as the cluster map had them; null if it had none, and in backups of release
+    /// 1.5.</summary>
+    public string? ShareRecord { get; init; }
+
     /// <summary>The snapshot that was read, by the name and the number that it had.</summary>
     public required string Snapshot { get; init; }
 

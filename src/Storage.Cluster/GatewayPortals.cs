@@ -24,6 +24,10 @@ public sealed record GatewayPortals(string Iscsi = "", string Nvme = "", string 
     /// <summary>The shares that it cannot serve for another reason, in the same form.</summary>
     public string UnservedShares { get; init; } = "";
 
+    /// <summary>How far it has followed the shares' records, as a <see cref="ShareListening"/>; empty before
+    /// <see cref="FormatLevel.CommonSharePort"/>.</summary>
+    public string SharePorts { get; init; } = "";
+
     /// <summary>The texts that follow <see cref="OpenerName"/> in reports and records. Empty ones at the end are left
     /// out.</summary>
     public IEnumerable<string> LaterTexts()

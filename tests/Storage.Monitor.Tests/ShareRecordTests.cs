@@ -65,7 +65,7 @@ public sealed class ShareRecordTests
     }
 
     [Fact]
-    public void EachShareGetsTheLowestPortThatNoShareAndNoDaemonHas()
+    public void EachShareGetsAPortThatNoShareAndNoDaemonHas()
     {
         _core.Leader.Gateways.Handle(new("nbd.a:20491", "a", "10.0.0.1:20491", ""), 1, Principal.Anybody, _core.Now);
         _core.Pass(1, 0, 1, 2);
@@ -73,19 +73,59 @@ public sealed class ShareRecordTests
         Assert.Equal([20490, 20492], new[] { first.Port, Serve(Record(2)).Port });
         Assert.Equal(RefusalReason.NotAllowedNow, Refuse(Set(null, Record(3) with { Port = 20491 })));
         Assert.Equal(RefusalReason.NotAllowedNow, Refuse(Set(null, Record(3) with { Port = 20492 })));
-        Assert.Equal(2049, Serve(Record(3) with { Port = 2049 }).Port);
+        Assert.Equal(3049, Serve(Record(3) with { Port = 3049 }).Port);
         Do(Set(first, null));
+        Configure("share_last_port", "20492");
         Assert.Equal(20490, Serve(Record(4)).Port);
-        Do(
-            new ConfigSetRequest
-            {
-                Section = "global",
-                Key = "share_last_port",
-                Value = "20492",
-            }
-        );
         Assert.Equal(RefusalReason.LimitReached, Refuse(Set(null, Record(5))));
         Assert.Throws<RefusedException>(() => Refuse(Set(null, Record(5) with { Port = 111 })));
+    }
+
+    [Fact]
+    public void APortComesBackOnlyAfterAllOthersAndInTheOrderOfItsRelease()
+    {
+        Configure("share_last_port", "20494");
+        ShareRecord[] shares = [Serve(Record(1)), Serve(Record(2)), Serve(Record(3))];
+        Do(Set(shares[2], null));
+        Do(Set(shares[0], shares[0] with { Port = 3000 }));
+        Do(Set(shares[1], null));
+        Assert.Equal(
+            [20493, 20494, 20492, 20490, 20491],
+            Enumerable.Range(4, 5).Select(id => Serve(Record((ulong)id)).Port)
+        );
+    }
+
+    [Fact]
+    public void GapsOfUnknownAgeComeLateAndTheListOfPortsIsTrimmed()
+    {
+        Assert.Equal(13, SharePortHistory.Choose((10, 13), [12], [], null));
+        Assert.Equal(11, SharePortHistory.Choose((10, 13), [12], [13], "10"));
+        string freed = Enumerable.Range(1, 2100).Aggregate("", SharePortHistory.WithFreed);
+        Assert.Equal(string.Join(' ', Enumerable.Range(101, SharePortHistory.MostFreed)), freed);
+        Assert.Equal(2101, SharePortHistory.Choose((1, 9000), [], [], freed));
+    }
+
+    [Fact]
+    public void NoShareTakesTheCommonPortFromOthers()
+    {
+        ShareRecord only = Serve(Record(1) with { Port = 2049 });
+        Serve(Record(2));
+        Do(Set(only, only with { IsPaused = true })); // it keeps what it has
+        Do(Set(only with { IsPaused = true }, null));
+        Assert.Contains("config set global share_port 0", ReasonAgainst(Record(3) with { Port = 2049 }));
+        Configure("share_port", "20491");
+        Assert.Equal([2049, 20492], new[] { Serve(Record(3) with { Port = 2049 }).Port, Serve(Record(4)).Port });
+    }
+
+    [Fact]
+    public void ThePortOfAShareInTheTrashIsRefusedWithTheStepsThatFreeIt()
+    {
+        ShareRecord old = Serve(Record(1));
+        Do(Set(old, old with { IsPaused = true }));
+        string advice = ReasonAgainst(Record(2) with { Port = old.Port });
+        Assert.Contains($"'storage volume trash restore id:{old.Volume} --as former-20490'", advice);
+        Assert.Contains($"'storage share allow id:{old.Volume} --port 20491'", advice);
+        Assert.Contains($"'storage volume trash purge id:{old.Volume}'", advice);
     }
 
     [Fact]
@@ -190,6 +230,18 @@ public sealed class ShareRecordTests
         Do(Set(null, record));
         return ShareRecord.Find(_core.Map, record.Volume)!;
     }
+
+    private void Configure(string key, string value) =>
+        Do(
+            new ConfigSetRequest
+            {
+                Section = "global",
+                Key = key,
+                Value = value,
+            }
+        );
+
+    private string ReasonAgainst(ShareRecord record) => _core.Admin("ShareSet", Set(null, record)).Refusal.Message;
 
     private ulong VolumeIn(string name)
     {

@@ -20,7 +20,7 @@ internal static class ShareAccessCommands
     public static Option<int> Port { get; } =
         new("--port")
         {
-            Description = "The share's TCP port, from 1024 on, such as 2049 for clients that cannot name a port.",
+            Description = "The share's own TCP port, from 1024 on. A mount by the share's name does not use it.",
             HelpName = "PORT",
         };
 
@@ -43,22 +43,27 @@ internal static class ShareAccessCommands
     {
         var verb = new Verb(
             "allow",
-            "Admits a network to a share, or changes its rule. A clone or a restored backup gets its port this way.",
+            "Admits a network to a share, or changes its rule or its port. A clone is served from then on.",
             "storage share allow team 10.0.1.0/24",
             "storage share allow team 10.0.1.7 --read-only"
         );
         var name = verb.Takes(ShareCommands.Name());
         var networks = verb.Takes(Networks());
+        networks.Arity = ArgumentArity.ZeroOrOne;
         verb.Add(ReadOnly);
         verb.Add(NoRootSquash);
         verb.Add(Port);
         return verb.Does(
             async (run, cancellation) =>
             {
+                string[] admitted =
+                    run.Get(networks) is { } text ? [text]
+                    : run.Get(Port) != 0 ? []
+                    : throw new OperatorException("name the NETWORK to admit, as in 10.0.0.0/24, or a new --port.");
                 var request = new AllowShareClientsRequest
                 {
                     Volume = run.Get(name),
-                    Rules = { RulesOf(run, [run.Get(networks)]) },
+                    Rules = { RulesOf(run, admitted) },
                     Port = run.Get(Port),
                 };
                 Share share = await run.CallAsync(

@@ -41,7 +41,7 @@ internal static class ShareCommands
             "create",
             "Creates an empty share, and prints the line that mounts it.",
             "storage share create team --size 1TiB --allow 10.0.0.0/24",
-            "storage share create isos --size 100G --allow 10.0.0.7,10.0.0.8 --no-root-squash --port 2049"
+            "storage share create isos --size 100G --allow 10.0.0.7,10.0.0.8 --no-root-squash"
         );
         var name = verb.Takes(Name());
         var size = verb.Option<string>(

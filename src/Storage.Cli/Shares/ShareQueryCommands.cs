@@ -99,12 +99,17 @@ internal static class ShareQueryCommands
                 "port",
                 share.Port == 0 ? "" : $"{share.Port} at {string.Join(", ", share.Hosts.DefaultIfEmpty("no gateway"))}"
             ),
+            (
+                "path",
+                share.CommonPort == 0 ? "" : $"{share.Path} at port {share.CommonPort}, which all shares have in common"
+            ),
             ("admits", ShareMessages.AdmittedTo(share)),
             ("gateway", share.Gateway.Length > 0 ? share.Gateway : "none holds its lock"),
             ("open for", VolumeOutput.Describe(share.Openers)),
             ("mount", share.Mount),
             ("url", share.Url),
             ("note", share.Notice),
+            .. share.PortProblems.Select(problem => ("note", problem)),
         ];
         return rows.Where(row => row.Value.Length > 0)
             .Select(row => $"  {row.Label + ":", -10}{row.Value}")

@@ -434,12 +434,21 @@ public static class KnownSettings
             "Clients of NFS use this port unless they are told another."
         );
 
+    public static Setting<string> SharePortmapper { get; } =
+        Declare(
+            "share_portmapper",
+            Choice("auto", "on", "off"),
+            "auto",
+            "gateways [tell clients of NFS 3 that port](../use/shares.md#nfs-3); with `auto`, those on loopback do not",
+            "Most of these clients ask port 111 for it. A cluster for trying out must not take that from its machine."
+        );
+
     public static Setting<int> ShareFirstPort { get; } =
         Declare(
             "share_first_port",
             Count(ShareRecord.LowestPort, ushort.MaxValue, ""),
             "20490",
-            "a new share gets the lowest free port from this one on",
+            "the lowest port that a new share gets by itself",
             "Linux gives outgoing connections ports from 32768 on, and a gateway could not listen at those."
         );
 

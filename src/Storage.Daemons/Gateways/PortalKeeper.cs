@@ -101,6 +101,7 @@ internal sealed class PortalKeeper : IDisposable
             _own?.Portals is { } told
             && (
                 told.Problem.Length > 0
+                || told.SharePorts != _shares.Listening
                 || (told.Contended, told.DamagedShares, told.UnservedShares) != (contended, damaged, unserved)
             )
             && Loop.Now >= _nextTry;
@@ -133,6 +134,7 @@ internal sealed class PortalKeeper : IDisposable
             Contended = contended,
             DamagedShares = damaged,
             UnservedShares = unserved,
+            SharePorts = _shares.Listening,
         };
         if (served != _own.Portals)
         {

@@ -15,9 +15,13 @@ namespace Storage.Daemons.Gateways;
 /// the other gateways. Lives on the gateway's first loop.</summary>
 internal sealed class ShareKeeper
 {
+    private const string RpcbindSocket = "/run/rpcbind.sock";
+
     private readonly DaemonContext _context;
     private readonly ClientSession _session;
     private readonly NbdGuard _guard;
+    private readonly PortmapKeeper _portmap;
+    private readonly bool _isOnLoopback;
     private readonly ShareServer _server;
     private readonly string _name;
     private readonly ConcurrentDictionary<ShareLoop, NbdGuard> _guards = [];
@@ -36,9 +40,18 @@ internal sealed class ShareKeeper
     )
     {
         (_context, _session, _guard, _name) = (context, session, guard, name);
+        var own = IPAddress.Parse(address.Host);
+        _isOnLoopback = IPAddress.IsLoopback(own);
+        _portmap = new PortmapKeeper(
+            new IPEndPoint(own, ShareListening.PortmapperPort),
+            RpcbindSocket,
+            TimeProvider.System,
+            context.Warn,
+            context.WarnOfConnection
+        );
         nbd.Shares = _server = new ShareServer(
             first,
-            new ShareServerOptions(IPAddress.Parse(address.Host), DialAsync)
+            new ShareServerOptions(own, DialAsync)
             {
                 Machine = context.Label.Host,
                 ConnectionFailed = (host, problem) =>
@@ -49,6 +62,9 @@ internal sealed class ShareKeeper
             }
         );
     }
+
+    /// <summary>The text for <see cref="GatewayPortals.SharePorts"/>, as of the last <see cref="Poll"/>.</summary>
+    public string Listening { get; private set; } = "";
 
     /// <inheritdoc cref="ShareServer.Follow"/>
     public (string Damaged, string Unserved) Poll()
@@ -70,16 +86,38 @@ internal sealed class ShareKeeper
                 );
         }
 
-        return _server.Follow(map, _hasNeighbour);
+        (string, string) problems = _server.Follow(map, _hasNeighbour);
+        if (map.Level >= FormatLevel.CommonSharePort && _portmap.Follow(PortToName(map)) is { } portmap)
+        {
+            // A neighbour has the ports that this gateway lacks. The lowest come first, since they concern all shares.
+            int[] closed = [.. _hasNeighbour ? [] : _server.ClosedPorts];
+            closed = portmap == PortmapState.Failed ? [.. closed, ShareListening.PortmapperPort] : closed;
+            Listening = new ShareListening(SharePortHistory.LastChangeIn(map), [.. closed.Order()]).Encode();
+        }
+
+        return problems;
     }
 
-    public Task WriteMetricsAsync(MetricPage page) => _server.WriteMetricsAsync(page);
+    public Task WriteMetricsAsync(MetricPage page)
+    {
+        _portmap.WriteMetrics(page);
+        return _server.WriteMetricsAsync(page);
+    }
 
     public async Task CloseAsync(TimeSpan patience)
     {
-        await _server.CloseAsync(patience);
+        await Task.WhenAll(_server.CloseAsync(patience), _portmap.CloseAsync());
         _guards.Values.ToList().ForEach(guard => guard.Dispose());
     }
+
+    // A share that has the usual port for itself is named too, because its clients cannot name a port either.
+    private int? PortToName(ClusterMap map) =>
+        KnownSettings.SharePortmapper.In(map) is var choice
+        && (choice == "on" || (choice == "auto" && !_isOnLoopback))
+        && KnownSettings.SharePort.In(map) is var port
+        && _server.ListensAt(port)
+            ? port
+            : null;
 
     // A tenant can write any holder into its volume's lock, so the address comes from the map.
     private Task DialAsync(ShareLoop loop, string holder, RelayRequest request, IStreamHandler relay) =>

@@ -404,6 +404,7 @@ internal sealed partial class AdminQueries(
                     && !Disks.SharedDevice.IsKey(entry.Key)
                     && !TierWishes.IsKey(entry.Key)
                     && !ShareRecord.IsKey(entry.Key)
+                    && !SharePortHistory.IsKey(entry.Key)
                     && !SickMark.IsKey(entry.Key)
                     && !HostMaintenance.IsKey(entry.Key)
                     && !DiskEncryption.IsKey(entry.Key)

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Storage.Cluster;
 using Storage.Monitor.Admin;
 using Storage.Monitor.Core;
@@ -18,8 +17,23 @@ internal sealed class ShareVerbs(MapLeader leader)
     {
         foreach (ShareRecord share in RecordsOf(draft).Where(share => share.Place.Pool == pool))
         {
-            draft.SetConfiguration(ShareRecord.KeyOf(share.Volume), null);
+            Store(draft, share, null);
         }
+    }
+
+    private static Verdict Store(MapDraft draft, ShareRecord? before, ShareRecord? after)
+    {
+        draft.SetConfiguration(ShareRecord.KeyOf((before ?? after)!.Volume), after?.Encode());
+        if (draft.Base.Level >= FormatLevel.CommonSharePort)
+        {
+            if (before is not null && before.Port != after?.Port)
+            {
+                string? freed = draft.GetConfiguration(SharePortHistory.FreedKey);
+                draft.SetConfiguration(SharePortHistory.FreedKey, SharePortHistory.WithFreed(freed, before.Port));
+            }
+        }
+
+        return Verdict.Drafted;
     }
 
     // Earlier requests may have changed the same draft.
@@ -65,8 +79,7 @@ internal sealed class ShareVerbs(MapLeader leader)
 
         if (wanted.After is not { } record)
         {
-            draft.SetConfiguration(key, null);
-            return Verdict.Drafted;
+            return Store(draft, wanted.Before, null);
         }
 
         if (draft.Base.Level < FormatLevel.Shares)
@@ -82,19 +95,15 @@ internal sealed class ShareVerbs(MapLeader leader)
             return change.Refuse(RefusalReason.NotFound, $"there is no pool with id {record.Place.Pool}");
         }
 
-        if (record.Port != wanted.Before?.Port)
-        {
-            return DraftWithPort(draft, change, record);
-        }
-
-        draft.SetConfiguration(key, record.Encode());
-        return Verdict.Drafted;
+        return record.Port == wanted.Before?.Port
+            ? Store(draft, wanted.Before, record)
+            : DraftWithPort(draft, change, wanted.Before, record);
     }
 
-    private static Verdict DraftWithPort(MapDraft draft, MapChange change, ShareRecord record)
+    private static Verdict DraftWithPort(MapDraft draft, MapChange change, ShareRecord? before, ShareRecord record)
     {
-        int[] others = [.. RecordsOf(draft).Where(other => other.Volume != record.Volume).Select(other => other.Port)];
-        if (others.Length >= ShareRecord.MostShares)
+        ShareRecord[] shares = RecordsOf(draft);
+        if (before is null && shares.Length >= ShareRecord.MostShares)
         {
             return change.Refuse(
                 RefusalReason.LimitReached,
@@ -102,52 +111,22 @@ internal sealed class ShareVerbs(MapLeader leader)
             );
         }
 
-        HashSet<int> taken = [.. others, .. PortsOfDaemons(draft.Base)];
-        if (taken.Contains(record.Port))
+        var ports = new SharePortChoice(draft, shares);
+        if (record.Port != 0)
         {
-            return change.Refuse(
-                RefusalReason.NotAllowedNow,
-                $"port {record.Port} belongs to "
-                    + (others.Contains(record.Port) ? "another share, which may be in the trash" : "a daemon")
-                    + ": name another port, or none"
-            );
+            return ports.FindObstacle(record) is { } obstacle
+                ? change.Refuse(RefusalReason.NotAllowedNow, obstacle)
+                : Store(draft, before, record);
         }
 
-        int first = KnownSettings.ShareFirstPort.In(draft.GetConfiguration, KnownSettings.ShareFirstPort.Usual);
-        int last = KnownSettings.ShareLastPort.In(draft.GetConfiguration, KnownSettings.ShareLastPort.Usual);
-        int port = record.Port;
-        if (port == 0)
-        {
-            port = Enumerable.Range(first, Math.Max(0, last - first + 1)).FirstOrDefault(one => !taken.Contains(one));
-        }
-
-        if (port == 0)
-        {
-            return change.Refuse(
+        return ports.Choose() is > 0 and var port
+            ? Store(draft, before, record with { Port = port })
+            : change.Refuse(
                 RefusalReason.LimitReached,
-                $"no port from {first} to {last} is free for a share: name one with --port, purge shares from the "
-                    + $"trash, or raise the setting {KnownSettings.ShareLastPort.Name}"
+                $"no port from {ports.Range.First} to {ports.Range.Last} is free for a share: name one with --port, "
+                    + $"purge shares from the trash, or raise the setting {KnownSettings.ShareLastPort.Name}"
             );
-        }
-
-        draft.SetConfiguration(ShareRecord.KeyOf(record.Volume), (record with { Port = port }).Encode());
-        return Verdict.Drafted;
     }
-
-    // A gateway may run on any daemon's machine, and could take the port while that daemon restarts.
-    private static IEnumerable<int> PortsOfDaemons(ClusterMap map) =>
-        map
-            .Monitors.SelectMany(monitor =>
-                (int[])[monitor.Address.Port, monitor.AdminAddress.Port, monitor.Address.Port + PortLayout.WebOffset]
-            )
-            .Concat(map.Osds.OfType<Cluster.OsdInfo>().Select(osd => osd.Address.Port))
-            .Concat(
-                from gateway in GatewayRecord.AllOf(map)
-                let portals = gateway.Portals ?? new GatewayPortals()
-                from address in (string[])[gateway.Address, portals.Iscsi, portals.Nvme, portals.NvmeDiscovery]
-                select int.TryParse(address.Split(':')[^1], CultureInfo.InvariantCulture, out int port) ? port : 0
-            )
-            .Where(port => port > 0);
 
     private void Set(ShareSetRequest request, AdminReplyTo reply)
     {

@@ -61,10 +61,19 @@ public sealed class RestoreJob(ServiceContext context) : JobKind<RestoreBackupRe
     {
         RestoreWork work = await WorkAsync(request, run.Store, run.Caller, cancellation);
         VolumeInfo volume = await work.RunAsync(request, state, run);
-        if (volume.Name == BackupAccess.ParseBackup(state.Backup).Volume)
+        VolumeName original = BackupAccess.ParseBackup(state.Backup).Volume;
+        if (volume.Name == original)
         {
-            PlannedChange change = PlannedChange.Of(ChangeKind.RestoreBackup, volume) with { Series = work.Series };
+            PlannedChange change = PlannedChange.Of(ChangeKind.RestoreBackup, volume) with
+            {
+                Series = work.Content!.Series,
+            };
             await context.Dependents.SettleAsync(change, run.Caller, cancellation);
+        }
+
+        if (volume.IsShare)
+        {
+            await new RestoredShare(context, run.Caller, volume, cancellation).ServeAsync(original, work.Content!);
         }
 
         return VolumeReferences.ResultOf(volume);

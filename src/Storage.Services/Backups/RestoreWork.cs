@@ -23,8 +23,8 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
 
     private readonly LoopCalls _loop = new();
 
-    /// <summary>The series of the backup that was restored; null if it has none.</summary>
-    public string? Series { get; private set; }
+    /// <summary>The description of the backup that was restored.</summary>
+    public VolumeBackup? Content { get; private set; }
 
     /// <summary>Checks that a restore can begin, and changes nothing.</summary>
     /// <returns>The backup's name with its exact time, and the <see cref="IImportSource.Identity"/> of it.</returns>
@@ -84,7 +84,7 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
                 {
                     BackupName from = await access.FindBackupAsync(repository, state.Backup, cancellation);
                     VolumeBackup content = await repository.ReadAsync(from, cancellation);
-                    Series = content.Series;
+                    Content = content;
                     var source = new BackupSource(repository, from, content, access.Caller.Progress);
                     Dictionary<string, string> notes = InheritedNotes.Of(
                         content.Notes ?? new Dictionary<string, string>(),

@@ -258,6 +258,9 @@ internal sealed class SnapshotBackup(
         Contracts.FreezeResult? freeze = await loop.RunAsync(() =>
             FreezeMarks.FindAsync(store.Client, after, snapshot, cancellation)
         );
+        ShareRecord? share = after.IsShare
+            ? ShareMessages.RecordOf(await loop.RunAsync(() => store.Client.ConfirmMapAsync(cancellation)), after)
+            : null;
         var content = new VolumeBackup
         {
             VolumeId = volumeId,
@@ -266,6 +269,7 @@ internal sealed class SnapshotBackup(
             Size = volume.Size,
             DataOffset = volume.Info.DataOffset,
             IsShare = volume.Info.IsShare ? true : null,
+            ShareRecord = share?.Encode(),
             Snapshot = snapshot.Name,
             SnapshotId = snapshot.Id,
             Series = Series,

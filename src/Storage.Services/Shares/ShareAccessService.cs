@@ -31,7 +31,7 @@ public sealed class ShareAccessService(ServiceContext context)
             rules.UnionBy(present, rule => rule.Network)
         );
         await ShareRequests.ServeAsync(context, caller, info, request.Port, rules, cancellation);
-        return await ShareMessages.DescribeAsync(context.Store, info, cancellation);
+        return await ShareRequests.DescribeServedAsync(context, caller, info, cancellation);
     }
 
     /// <summary>Takes the rules of networks away.</summary>

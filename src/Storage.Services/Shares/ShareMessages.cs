@@ -32,8 +32,13 @@ public static class ShareMessages
         $"share {share.FullName} has {Amount.Bytes(share.Size)}"
         + (share.Rules.Count > 0 ? $", and admits {AdmittedTo(share)}" : "")
         + (share.Notice.Length > 0 ? $"\n{share.Notice}" : "")
+        + string.Concat(share.PortProblems.Select(problem => $"\n{problem}"))
         + (share.Encrypted ? "\nit is encrypted, so its clients wait until the gateways have its passphrase" : "")
         + (share.Mount.Length > 0 ? $"\nmount it on an empty folder with:\n  {share.Mount}" : "");
+
+    /// <summary>Whom rules admit, in words.</summary>
+    internal static string AdmittedBy(IEnumerable<ShareRule> rules) =>
+        AdmittedTo(new Share { Rules = { rules.Select(Describe) } });
 
     /// <summary>A share's record; null if it has none of its own.</summary>
     internal static ShareRecord? RecordOf(ClusterMap map, VolumeInfo info) =>
@@ -76,13 +81,14 @@ public static class ShareMessages
             share.Namespace = volume.Namespace;
         }
 
-        if (share is { State: "served", Hosts: [var host, ..] })
+        if (share.State == "served")
         {
-            string port = share.Port.ToString(CultureInfo.InvariantCulture);
-            host = host.Contains(':', StringComparison.Ordinal) ? $"[{host}]" : host;
-            string source = ShellWord.Quote($"{host}:/");
-            share.Mount = $"sudo mount -t nfs -o vers=4.2,hard,port={port} {source} /mnt/{share.Name}";
-            share.Url = $"nfs://{host}/{share.Name}?version=3&nfsport={port}&mountport={port}";
+            var reach = new ShareReach(map);
+            share.PortProblems.Add(reach.FindProblems(share.Port));
+            (share.CommonPort, share.Path) = reach.CommonPort is { } common
+                ? (common, SharePaths.Of(map, info.Name))
+                : (0, "");
+            WriteLines(share);
         }
 
         if (info.Openers.All.Count > 0)
@@ -93,6 +99,23 @@ public static class ShareMessages
         share.Notice = NoticeOf(share, volume);
         ShareFill.Add(share, mark);
         return share;
+    }
+
+    // At its own port a share is the root. NFS 3 takes its name there too, and libnfs needs one.
+    private static void WriteLines(Share share)
+    {
+        const int PortOfNfs = 2049;
+        if (share.Hosts is [var host, ..])
+        {
+            bool isByName = share.CommonPort != 0;
+            string port = (isByName ? share.CommonPort : share.Port).ToString(CultureInfo.InvariantCulture);
+            host = host.Contains(':', StringComparison.Ordinal) ? $"[{host}]" : host;
+            string options = share.CommonPort == PortOfNfs ? "" : $",port={port}";
+            string source = ShellWord.Quote($"{host}:{(isByName ? share.Path : "/")}");
+            share.Mount = $"sudo mount -t nfs -o vers=4.2,hard{options} {source} /mnt/{share.Name}";
+            share.Url =
+                $"nfs://{host}{(isByName ? share.Path : $"/{share.Name}")}?version=3&nfsport={port}&mountport={port}";
+        }
     }
 
     private static ShareAccess Describe(ShareRule rule) =>

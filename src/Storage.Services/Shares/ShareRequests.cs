@@ -1,4 +1,5 @@
 using System.Net;
+using Grpc.Core;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
@@ -127,7 +128,42 @@ internal static class ShareRequests
         }
 
         await context.Store.Shares.ServeAsync(share, port, present => Merge(present, added), cancellation);
+        if (port != 0 && port == KnownSettings.SharePort.In(context.Client.Map))
+        {
+            caller.Warn(
+                $"while share {share.Name} has port {port} for itself, no share can be mounted by its name there; "
+                    + "without --port, all can"
+            );
+        }
     }
+
+    /// <summary>Describes a share whose record has changed, once the gateways act on that.</summary>
+    public static async Task<Share> DescribeServedAsync(
+        ServiceContext context,
+        Caller caller,
+        VolumeInfo share,
+        CancellationToken cancellation
+    )
+    {
+        await ShareReach.WaitForGatewaysAsync(context, caller, cancellation);
+        return await ShareMessages.DescribeAsync(context.Store, share, cancellation);
+    }
+
+    /// <summary>Whether <see cref="ServeAsync"/> has changed nothing. After other failures the outcome is open, and
+    /// the same request finishes the share.</summary>
+    public static bool IsRefusal(Exception e) =>
+        e
+            is ServiceException
+                or RpcException
+                {
+                    StatusCode: StatusCode.InvalidArgument
+                        or StatusCode.FailedPrecondition
+                        or StatusCode.ResourceExhausted
+                        or StatusCode.PermissionDenied
+                };
+
+    /// <summary>The words of a refusal.</summary>
+    public static string ReasonOf(Exception refusal) => (refusal as RpcException)?.Status.Detail ?? refusal.Message;
 
     private static async Task<bool> IsTenantAsync(
         ServiceContext context,

@@ -1,4 +1,3 @@
-using Grpc.Core;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
@@ -48,14 +47,14 @@ public sealed class ShareService(ServiceContext context)
             await ExpectCreatedByAsync(info, request, size, rules, caller, cancellation);
             await ShareRequests.ServeAsync(context, caller, info, request.Port, rules, cancellation);
             caller.Warn($"share {name} existed already, and keeps its files");
-            return await ShareMessages.DescribeAsync(Store, info, cancellation);
+            return await ShareRequests.DescribeServedAsync(context, caller, info, cancellation);
         }
 
         try
         {
             await ShareRequests.ServeAsync(context, caller, info, request.Port, rules, cancellation);
         }
-        catch (Exception e) when (IsRefusal(e))
+        catch (Exception e) when (ShareRequests.IsRefusal(e))
         {
             // Without a record nobody can have written to it. A second request for the name may have made one.
             if (ShareMessages.RecordOf(await context.Client.ConfirmMapAsync(cancellation), info) is null)
@@ -67,7 +66,7 @@ public sealed class ShareService(ServiceContext context)
         }
 
         VolumeSizes.TellOfRounding(request.Size, size, caller.Warn);
-        return await ShareMessages.DescribeAsync(Store, info, cancellation);
+        return await ShareRequests.DescribeServedAsync(context, caller, info, cancellation);
     }
 
     /// <summary>Describes a share. The caller needs to read its namespace.</summary>
@@ -116,18 +115,6 @@ public sealed class ShareService(ServiceContext context)
         Caller caller,
         CancellationToken cancellation
     ) => RemoveAsync(request, caller, new VolumeService(context).RemoveClaimAsync, cancellation);
-
-    // After other failures the outcome is open, and the same request finishes the share.
-    private static bool IsRefusal(Exception e) =>
-        e
-            is ServiceException
-                or RpcException
-                {
-                    StatusCode: StatusCode.InvalidArgument
-                        or StatusCode.FailedPrecondition
-                        or StatusCode.ResourceExhausted
-                        or StatusCode.PermissionDenied
-                };
 
     private async Task ExpectCreatedByAsync(
         VolumeInfo info,

@@ -51,6 +51,7 @@ public sealed class ShareServer : IRelayedShares
     private readonly PerLoop<ShareLoop> _loops;
     private readonly Dictionary<(Guid Share, int Port), StreamListener> _listeners = [];
     private readonly Queue<(Guid Share, int Port)> _unbound = new();
+    private HashSet<(Guid Share, int Port)> _wanted = [];
     private HashSet<Guid> _served = [];
     private ClusterMap? _followed;
     private CommonPort? _common;
@@ -63,6 +64,9 @@ public sealed class ShareServer : IRelayedShares
         _first = new ShareLoop(this, first, null);
         _loops = new(_first, loop => new ShareLoop(this, loop, _first));
     }
+
+    /// <summary>The ports that it wants, but could not have at its last try.</summary>
+    public IEnumerable<int> ClosedPorts => _unbound.Select(one => one.Port);
 
     internal ShareServerOptions Options { get; }
 
@@ -92,7 +96,9 @@ public sealed class ShareServer : IRelayedShares
 
             _served = [.. wanted.Select(one => one.Share)];
             CloseListeners(one => !wanted.Contains(one));
-            wanted.Except(_listeners.Keys).ToList().ForEach(_unbound.Enqueue);
+            wanted.Intersect(_wanted).Except(_listeners.Keys).ToList().ForEach(_unbound.Enqueue);
+            wanted.Except(_wanted).ToList().ForEach(one => TryListen(one, hasNeighbour));
+            _wanted = wanted;
             _first.FollowAsync(map).Watch();
             _loops.TellOthers(other => other.FollowAsync(map).Watch());
         }
@@ -108,6 +114,9 @@ public sealed class ShareServer : IRelayedShares
 
         return Problems.Summarize(_served.Contains);
     }
+
+    /// <summary>Whether it listens at a port, for one share or for all.</summary>
+    public bool ListensAt(int port) => _listeners.Keys.Any(one => one.Port == port);
 
     /// <inheritdoc/>
     public async ValueTask<Func<IStreamHandler?>> AdmitAsync(GatewayLoop? loop, RelayRequest request, Principal relay)
@@ -183,7 +192,9 @@ public sealed class ShareServer : IRelayedShares
         catch (IOException e)
         {
             string advice =
-                one.Share == s_allShares ? $"; end the other NFS server, or change {KnownSettings.SharePort.Name}" : "";
+                one.Share == s_allShares
+                    ? $"; end the other NFS server, or run 'storage config set global {KnownSettings.SharePort.Name} 0'"
+                    : "";
             Problems.NotePort(one.Share, hasNeighbour ? null : $"port {one.Port} cannot be had: {e.Message}{advice}");
             _unbound.Enqueue(one);
             return false;

@@ -48,6 +48,8 @@ public sealed class FirewallTests
         ];
         SortedSet<int> ports = Expand([
             $"{KnownSettings.ShareFirstPort.Default}-{KnownSettings.ShareLastPort.Default}",
+            KnownSettings.SharePort.Default,
+            $"{ShareListening.PortmapperPort}",
         ]);
         ports.UnionWith(all.Select(address => address.Port));
         Assert.Empty(ports.Except(Manual));
@@ -59,6 +61,8 @@ public sealed class FirewallTests
     public void FirewalldOpensTheManualsPortsTheRangeOfTheNodesAndVrrp()
     {
         Assert.Equal(Manual.Union(Enumerable.Range(PortLayout.DefaultPortBase, 200)).Order(), Firewalld);
+        XElement udp = Assert.Single(s_service.Elements("port"), port => (string?)port.Attribute("protocol") == "udp");
+        Assert.Equal(ShareListening.PortmapperPort, (int)udp.Attribute("port")!);
         Assert.Equal("vrrp", (string?)Assert.Single(s_service.Elements("protocol")).Attribute("value"));
     }
 
@@ -66,7 +70,9 @@ public sealed class FirewallTests
     public void UfwOpensTheSamePorts() =>
         Assert.Equal(
             Firewalld,
-            Expand(Regex.Match(Read("packaging/firewall/ufw"), "(?m)^ports=(.*)/tcp$").Groups[1].Value.Split(','))
+            Expand(
+                Regex.Match(Read("packaging/firewall/ufw"), "(?m)^ports=(.*)/tcp[|]111/udp$").Groups[1].Value.Split(',')
+            )
         );
 
     private static string Read(string path) => File.ReadAllText(Checkout.PathOf(path));

@@ -33,8 +33,8 @@ public sealed class ShareServiceTests
                 new GatewayRecord("nbd.b:1", "b", "0.0.0.0:1", "") { Portals = new("10.0.0.2:3260"), PortalId = 1 }
             );
             Share share = await CreateAsync(Team);
-            Assert.Equal("sudo mount -t nfs -o vers=4.2,hard,port=20491 10.0.0.2:/ /mnt/team", share.Mount);
-            Assert.Equal("nfs://10.0.0.2/team?version=3&nfsport=20491&mountport=20491", share.Url);
+            Assert.Equal("sudo mount -t nfs -o vers=4.2,hard 10.0.0.2:/fast/team /mnt/team", share.Mount);
+            Assert.Equal("nfs://10.0.0.2/fast/team?version=3&nfsport=2049&mountport=2049", share.Url);
             Assert.Contains("admits nobody", share.Notice);
             Assert.True((await Services.Volumes.GetAsync(new() { Volume = Team }, Caller.Self, default)).IsShare);
         });
