@@ -97,13 +97,9 @@ internal static partial class SystemCalls
         }
     }
 
-    public static SafeFileHandle OpenGenericNetlink()
-    {
-        const int Netlink = 16,
-            Raw = 3,
-            Generic = 16;
-        return Own(Socket(Netlink, Raw | CloseOnExecute, Generic), "a netlink socket");
-    }
+    public static SafeFileHandle OpenGenericNetlink() => OpenNetlink(protocol: 16); // NETLINK_GENERIC
+
+    public static SafeFileHandle OpenSocketDiagnostics() => OpenNetlink(protocol: 4); // NETLINK_SOCK_DIAG
 
     /// <exception cref="IoException">The kernel refuses the bytes.</exception>
     public static void WriteOnce(SafeFileHandle file, ReadOnlySpan<byte> bytes, string what) =>
@@ -138,6 +134,13 @@ internal static partial class SystemCalls
     /// <summary>Writes ranges, each given as an address and a length (struct iovec).</summary>
     [LibraryImport("libc", EntryPoint = "writev", SetLastError = true)]
     public static unsafe partial nint WriteRanges(int descriptor, nint* ranges, int count);
+
+    private static SafeFileHandle OpenNetlink(int protocol)
+    {
+        const int Netlink = 16,
+            Raw = 3;
+        return Own(Socket(Netlink, Raw | CloseOnExecute, protocol), "a netlink socket");
+    }
 
     private static SafeFileHandle? OwnIfThere(int fd, string what) =>
         fd < 0 && Marshal.GetLastPInvokeError() is IoError.NotFound or NoSuchDevice ? null : Own(fd, what);

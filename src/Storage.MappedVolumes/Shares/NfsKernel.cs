@@ -54,6 +54,9 @@ internal interface INfsKernel
     /// <summary>Whether a relay could listen at a port.</summary>
     bool IsFree(int port);
 
+    /// <summary>Whether users without privileges may listen at a port.</summary>
+    bool IsOpenToUsers(int port);
+
     /// <summary>Sends an empty call through a relay, and waits until the share's server answers it.</summary>
     Task PingAsync(int port, CancellationToken cancellation);
 
@@ -111,6 +114,14 @@ internal sealed class NfsKernel : INfsKernel
         using Socket? socket = TryBind(port);
         return socket is not null;
     }
+
+    public bool IsOpenToUsers(int port) =>
+        int.TryParse(
+            KernelFiles.TryRead("/proc/sys/net/ipv4/ip_unprivileged_port_start"),
+            CultureInfo.InvariantCulture,
+            out int first
+        )
+        && port >= first;
 
     public async Task PingAsync(int port, CancellationToken cancellation)
     {

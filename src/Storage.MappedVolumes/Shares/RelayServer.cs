@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using Storage.Block;
 using Storage.Client;
 using Storage.Gateway;
@@ -24,6 +25,8 @@ internal static class RelayServer
     {
         try
         {
+            // At once: the cluster may not answer for long, and nobody else must get the kernel's calls meanwhile.
+            using Socket taken = ShareRelay.Listen(map.Record.Mount!.Port);
             var cluster = ClusterFile.Find(map.Record.ClusterFolder);
             await using ClientSession client = await CommandSession.OpenAsync(cluster, signalled);
             using MapAdmin admin = client.NewAdmin();
@@ -36,7 +39,7 @@ internal static class RelayServer
                 var store = new VolumeStore(client.Inner, loop.TimeProvider, ClientSession.NewRandom(), authority);
                 (MapRecord record, int port) = (map.Record, map.Record.Mount!.Port);
                 var request = new RelayRequest(record.Uuid, record.NodeNames[0], record.ReadOnly, AllowsRoot: true);
-                using var relay = new ShareRelay(loop, port, new ShareGateways(loop, store, request, Prove), Note);
+                using var relay = new ShareRelay(loop, taken, new ShareGateways(loop, store, request, Prove), Note);
                 MemoryGuard.TrimWhileIdleAsync(loop.TimeProvider, MapServer.Log).Watch();
                 map.Status = new MapStatus();
                 held.ShowServing();

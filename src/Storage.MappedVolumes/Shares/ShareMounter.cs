@@ -16,8 +16,8 @@ namespace Storage.MappedVolumes.Shares;
 /// mount's calls over the first one's connection. So two relays could not end independently.</remarks>
 public sealed class ShareMounter
 {
-    // Below 1024 no gateway listens, and no user can take the port while its relay restarts. The kernel's own
-    // connections come from 665 on, and the usual services lie outside of this range.
+    // Below 1024 no gateway listens, and usually no user can take the port while its relay restarts. The kernel's
+    // own connections come from 665 on, and the usual services lie outside of this range.
     private const int FirstPort = 225,
         LastPort = 388;
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(100);
@@ -88,6 +88,15 @@ public sealed class ShareMounter
         if (request.IsPersistent)
         {
             _registry.Persist(wanted);
+        }
+
+        if (_kernel.IsOpenToUsers(map.Record.Mount!.Port))
+        {
+            _options.Warn(
+                $"any user of this machine may take port {map.Record.Mount.Port} while the relay of share {name} "
+                    + "restarts, and would get what is written then: "
+                    + $"'sysctl net.ipv4.ip_unprivileged_port_start={LastPort + 1}' prevents that"
+            );
         }
 
         _options.ActivateBootUnit(_registry, request.IsPersistent);

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Sockets;
 using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Reactor;
@@ -13,7 +14,7 @@ namespace Storage.MappedVolumes.Shares;
 /// </summary>
 internal sealed class ShareRelay : IDisposable
 {
-    /// <summary>Only root can use the ports below this one. The relay's clients are root on the share.</summary>
+    /// <summary>The kernel's NFS client connects from a port below this one.</summary>
     public const int FirstPublicPort = 1024;
 
     private const int MostClients = 64;
@@ -28,22 +29,25 @@ internal sealed class ShareRelay : IDisposable
     private readonly Dictionary<string, TimeSpan> _failedAt = []; // by the gateways' names
     private string? _trouble;
 
-    /// <summary>Starts to listen.</summary>
+    /// <summary>Starts to accept clients.</summary>
     /// <param name="loop">The loop.</param>
-    /// <param name="port">The port.</param>
+    /// <param name="port">From <see cref="Listen"/>. The relay takes its descriptor over.</param>
     /// <param name="gateways">Where the clients go.</param>
     /// <param name="troubleChanged">Told why clients wait, and null when a gateway has accepted one again.</param>
-    /// <exception cref="IoException">The port is taken.</exception>
-    public ShareRelay(ReactorLoop loop, int port, IShareGateways gateways, Action<string?> troubleChanged)
+    public ShareRelay(ReactorLoop loop, Socket port, IShareGateways gateways, Action<string?> troubleChanged)
     {
         (_loop, _gateways, _troubleChanged) = (loop, gateways, troubleChanged);
-        _listener = new StreamListener(loop, new IPEndPoint(IPAddress.Loopback, port), _ => new Connection(this));
+        _listener = StreamListener.Take(loop, (int)port.Handle, port.LocalEndPoint!, _ => new Connection(this));
+        port.SafeHandle.SetHandleAsInvalid();
     }
 
     public EndPoint LocalEndPoint => _listener.LocalEndPoint;
 
     /// <summary>Clients are admitted from source ports below this one.</summary>
     public int AdmitsBelow { get; init; } = FirstPublicPort;
+
+    /// <summary>The only user whose sockets are admitted. The relay's clients are root on the share.</summary>
+    public uint AdmitsUser { get; init; }
 
     /// <summary>A gateway that has sent nothing for so long is probed. It has twice as long to answer.</summary>
     public TimeSpan Quiet { get; init; } = TimeSpan.FromSeconds(1.5);
@@ -53,6 +57,39 @@ internal sealed class ShareRelay : IDisposable
         _listener.Dispose();
         _clients.ToList().ForEach(client => client.Close());
     }
+
+    /// <summary>Takes a port of 127.0.0.1. Clients that connect wait until a relay has it.</summary>
+    /// <exception cref="MapException">Somebody else has the port.</exception>
+    public static Socket Listen(int port)
+    {
+        var address = new IPEndPoint(IPAddress.Loopback, port);
+        var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { Blocking = false };
+        try
+        {
+            socket.Bind(address);
+            socket.Listen();
+            return socket;
+        }
+        catch (SocketException e)
+        {
+            socket.Dispose();
+            throw new MapException(
+                MapProblem.Conflict,
+                SocketOwner.OfListener(address) is { } user
+                    ? $"a program of user {user} has taken the relay's port {port}, and may get the mount's calls: "
+                        + $"end it ('ss -ltnp sport = {port}' names it)"
+                    : $"the relay cannot listen at port {port}: {e.Message}"
+            );
+        }
+    }
+
+    // A low port proves nothing, since a setting or a capability opens those to others. It only keeps out what root's
+    // programs forward for other people.
+    private bool Admits(EndPoint? client) =>
+        client is IPEndPoint peer
+        && IPAddress.IsLoopback(peer.Address)
+        && peer.Port < AdmitsBelow
+        && SocketOwner.OfConnection(peer, (IPEndPoint)LocalEndPoint) == AdmitsUser;
 
     private void Tell(string? trouble)
     {
@@ -76,11 +113,7 @@ internal sealed class ShareRelay : IDisposable
         public void OnConnected(IByteStream stream)
         {
             _client = stream;
-            if (
-                stream.RemoteEndPoint is not IPEndPoint peer
-                || !IPAddress.IsLoopback(peer.Address)
-                || peer.Port >= owner.AdmitsBelow
-            )
+            if (!owner.Admits(stream.RemoteEndPoint))
             {
                 Close();
                 return;

@@ -16,6 +16,8 @@ public sealed class ShareMounterTests : INfsKernel, IRelays, IDisposable
     private readonly FakeMachine _machine = new();
     private readonly List<RelayMount> _mounts = [];
     private readonly HashSet<int> _relays = [];
+    private readonly List<string> _warnings = [];
+    private int _firstPortOfUsers = 1024;
     private bool _isBusy;
     private bool _isSilent;
     private string? _whyNot;
@@ -43,7 +45,12 @@ public sealed class ShareMounterTests : INfsKernel, IRelays, IDisposable
 
     private ShareMounter Mounter =>
         new(
-            new MapperOptions { UsesSystemd = false, Folder = MapRegistry.DefaultFolder },
+            new MapperOptions
+            {
+                UsesSystemd = false,
+                Folder = MapRegistry.DefaultFolder,
+                Warn = _warnings.Add,
+            },
             _machine.Root,
             _machine,
             this,
@@ -55,6 +62,17 @@ public sealed class ShareMounterTests : INfsKernel, IRelays, IDisposable
         };
 
     public void Dispose() => _machine.Dispose();
+
+    [Theory]
+    [InlineData(1024, false)]
+    [InlineData(389, false)]
+    [InlineData(80, true)]
+    public async Task AMountWarnsIfAnyUserCouldTakeItsRelaysPort(int firstPortOfUsers, bool warns)
+    {
+        _firstPortOfUsers = firstPortOfUsers;
+        await MountAsync(s_team);
+        Assert.Equal(warns, _warnings.Exists(text => text.Contains("port_start=389", StringComparison.Ordinal)));
+    }
 
     [Fact]
     public async Task EachShareKeepsAPortOfItsOwnAndAnUnmountLeavesNothing()
@@ -145,6 +163,8 @@ public sealed class ShareMounterTests : INfsKernel, IRelays, IDisposable
     bool INfsKernel.IsUsed(int port) => _mounts.Exists(mount => mount.RelayPort == port);
 
     bool INfsKernel.IsFree(int port) => port != 225;
+
+    bool INfsKernel.IsOpenToUsers(int port) => port >= _firstPortOfUsers;
 
     Task INfsKernel.SyncAsync() => Task.CompletedTask;
 

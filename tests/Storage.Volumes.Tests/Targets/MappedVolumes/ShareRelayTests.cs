@@ -1,8 +1,10 @@
 using System.Collections.Concurrent;
+using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using Storage.Cluster;
 using Storage.Gateway;
+using Storage.MappedVolumes;
 using Storage.MappedVolumes.Shares;
 using Storage.Nbd;
 using Storage.Reactor;
@@ -19,6 +21,14 @@ public sealed class ShareRelayTests : IShareGateways, IDisposable
     private readonly Gateway[] _gateways = [new('a'), new('b')];
     private readonly ConcurrentQueue<string?> _troubles = new();
     private ShareRelay? _relay;
+
+    private static uint OwnUser =>
+        uint.Parse(
+            File.ReadLines("/proc/self/status")
+                .First(line => line.StartsWith("Uid:", StringComparison.Ordinal))
+                .Split('\t')[^1],
+            CultureInfo.InvariantCulture
+        );
 
     public void Dispose()
     {
@@ -37,6 +47,44 @@ public sealed class ShareRelayTests : IShareGateways, IDisposable
         using Socket client = Connect(ShareRelay.FirstPublicPort);
         Assert.Equal(0, client.Receive(new byte[1]));
         Assert.All(_gateways, gateway => Assert.Equal(0, gateway.Admitted));
+    }
+
+    [Fact]
+    public void APortThatIsLowEnoughDoesNotAdmitAnotherUsersSocket()
+    {
+        using Socket client = Connect(admitsUser: OwnUser + 1);
+        Assert.Equal(0, client.Receive(new byte[1]));
+        Assert.All(_gateways, gateway => Assert.Equal(0, gateway.Admitted));
+    }
+
+    [Fact]
+    public void TheKernelNamesTheOwnerOfASocketOnlyWhileThatIsOpen()
+    {
+        using Socket listener = ShareRelay.Listen(0);
+        using var client = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        client.Connect(listener.LocalEndPoint!);
+        (IPEndPoint own, IPEndPoint other) = ((IPEndPoint)client.LocalEndPoint!, (IPEndPoint)listener.LocalEndPoint!);
+
+        Assert.Equal(OwnUser, SocketOwner.OfConnection(own, other));
+        Assert.Equal(OwnUser, SocketOwner.Search(own, other)?.User);
+        Assert.Equal(OwnUser, SocketOwner.Ask(own, other)?.User);
+
+        // The listener must not pass for a connection that is gone.
+        Assert.Null(SocketOwner.OfConnection(other, new IPEndPoint(IPAddress.Loopback, 1)));
+        client.Send([1]);
+        client.Close();
+        LoopsWorld.Until(() => SocketOwner.OfConnection(own, other) is null);
+        Assert.NotNull(SocketOwner.Search(own, other));
+    }
+
+    [Fact]
+    public void ARelayWhosePortIsTakenNamesTheUser()
+    {
+        using Socket other = ShareRelay.Listen(0);
+        MapException refusal = Assert.Throws<MapException>(() =>
+            ShareRelay.Listen(((IPEndPoint)other.LocalEndPoint!).Port)
+        );
+        Assert.Contains($"a program of user {OwnUser} has taken", refusal.Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -127,12 +175,13 @@ public sealed class ShareRelayTests : IShareGateways, IDisposable
         return (char)answer[0];
     }
 
-    private Socket Connect(int admitsBelow = IPEndPoint.MaxPort + 1)
+    private Socket Connect(int admitsBelow = IPEndPoint.MaxPort + 1, uint? admitsUser = null)
     {
         _relay ??= _node.Run(() =>
-            new ShareRelay(_node.First.Loop, 0, this, _troubles.Enqueue)
+            new ShareRelay(_node.First.Loop, ShareRelay.Listen(0), this, _troubles.Enqueue)
             {
                 AdmitsBelow = admitsBelow,
+                AdmitsUser = admitsUser ?? OwnUser,
                 Quiet = TimeSpan.FromSeconds(1),
             }
         );
