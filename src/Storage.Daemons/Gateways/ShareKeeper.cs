@@ -1,10 +1,12 @@
 using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Hosting;
 using Storage.Nbd;
+using Storage.Reactor;
 using Storage.Reactor.Metrics;
 using Storage.Reactor.Sockets;
 using Storage.Shares;
@@ -13,6 +15,7 @@ namespace Storage.Daemons.Gateways;
 
 /// <summary>Gives a block gateway's server of shares what it needs of the process: the map, the log, and connections to
 /// the other gateways. Lives on the gateway's first loop.</summary>
+[SuppressMessage("Design", "CA1001", Justification = "Its source has no timer.")]
 internal sealed class ShareKeeper
 {
     private const string RpcbindSocket = "/run/rpcbind.sock";
@@ -25,6 +28,9 @@ internal sealed class ShareKeeper
     private readonly ShareServer _server;
     private readonly string _name;
     private readonly ConcurrentDictionary<ShareLoop, NbdGuard> _guards = [];
+    private readonly ShareSurvey _survey;
+    private readonly ChoreRunner _chores;
+    private readonly CancellationTokenSource _ending = new();
     private object? _settingsSeen;
     private bool _hasNeighbour;
 
@@ -49,6 +55,16 @@ internal sealed class ShareKeeper
             context.Warn,
             context.WarnOfConnection
         );
+        _survey = new ShareSurvey(first.Core.Store);
+        _chores = new ChoreRunner(first.Core.Store.Time, (line, _) => context.Warn(line));
+        _chores
+            .RepeatAsync(
+                "the survey of shares",
+                () => _survey.Pause,
+                () => _survey.RunAsync(_ending.Token),
+                _ending.Token
+            )
+            .Watch();
         nbd.Shares = _server = new ShareServer(
             first,
             new ShareServerOptions(own, DialAsync)
@@ -65,6 +81,12 @@ internal sealed class ShareKeeper
 
     /// <summary>The text for <see cref="GatewayPortals.SharePorts"/>, as of the last <see cref="Poll"/>.</summary>
     public string Listening { get; private set; } = "";
+
+    /// <inheritdoc cref="ShareSurvey.Full"/>
+    public IReadOnlyList<string> Full => _survey.Full;
+
+    /// <inheritdoc cref="ChoreRunner.Failing"/>
+    public IReadOnlyList<string> Failing => _chores.Failing;
 
     /// <inheritdoc cref="ShareServer.Follow"/>
     public (string Damaged, string Unserved) Poll()
@@ -86,7 +108,7 @@ internal sealed class ShareKeeper
                 );
         }
 
-        (string, string) problems = _server.Follow(map, _hasNeighbour);
+        (string damaged, string unserved) = _server.Follow(map, _hasNeighbour);
         if (map.Level >= FormatLevel.CommonSharePort && _portmap.Follow(PortToName(map)) is { } portmap)
         {
             // A neighbour has the ports that this gateway lacks. The lowest come first, since they concern all shares.
@@ -95,17 +117,21 @@ internal sealed class ShareKeeper
             Listening = new ShareListening(SharePortHistory.LastChangeIn(map), [.. closed.Order()]).Encode();
         }
 
-        return problems;
+        return (damaged.Length > 0 ? damaged : _survey.Damaged, unserved);
     }
 
     public Task WriteMetricsAsync(MetricPage page)
     {
         _portmap.WriteMetrics(page);
+        _survey.WriteMetrics(page);
         return _server.WriteMetricsAsync(page);
     }
 
     public async Task CloseAsync(TimeSpan patience)
     {
+#pragma warning disable CA1849 // CancelAsync would leave the loop
+        _ending.Cancel();
+#pragma warning restore CA1849
         await Task.WhenAll(_server.CloseAsync(patience), _portmap.CloseAsync());
         _guards.Values.ToList().ForEach(guard => guard.Dispose());
     }
