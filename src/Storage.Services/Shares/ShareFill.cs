@@ -14,7 +14,7 @@ public static class ShareFill
     /// <summary>The used bytes for a table, as in <c>12 GiB (40 %)</c>; empty if they are not known.</summary>
     public static string UsedOf(Share share) =>
         share.HasUsed
-            ? $"{Amount.Bytes(share.Used)} ({Amount.Percent((ulong)share.Used, (ulong)(share.Used + share.Free))})"
+            ? $"{Amount.Bytes(share.Used)} ({Amount.Share((double)share.Used / Math.Max(1, share.Used + share.Free))})"
             : "";
 
     /// <summary>The free bytes for a table; empty if they are not known.</summary>
