@@ -348,6 +348,7 @@ public sealed class VolumeRegistration
         if (
             _writes
             && !_warned
+            && !Volume.Info.IsShare // its lock lets one gateway write, and the other entry is that of the former server
             && head.Attachments.Active.Count < VolumeAttachments.MostActive
             && head.Openers.All.FirstOrDefault(opener =>
                 opener.Session != Session && opener.Writes && !IsOfEarlierLife(opener)

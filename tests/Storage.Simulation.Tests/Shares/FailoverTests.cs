@@ -28,6 +28,10 @@ public sealed class FailoverTests
             Assert.InRange(_world.Time.GetElapsedTime(began).TotalSeconds, 5, 7);
             Assert.Equal("gateway 1", _world.Gateway.RelayedTo);
             Assert.False(await other.TryLockAsync(wanted));
+            await _world.WaitAsync(TimeSpan.FromSeconds(5));
+            Assert.DoesNotContain(_world.Gateway.VolumeWarnings, text =>
+                text.Contains("gets damaged", StringComparison.Ordinal)
+            );
             await holder.UnlockAsync(locked);
             Assert.True(await other.TryLockAsync(wanted));
             Assert.Equal(Pattern(5000), await ReadAllAsync(other, wanted));

@@ -38,7 +38,15 @@ internal sealed class TestGateway : IShareClient
             },
             times: new VolumeLockTimes()
         );
-        Core = new GatewayCore(store, new($"gateway {number}") { Keys = new TinyContainer(), Cpu = CpuWorker.Inline });
+        Core = new GatewayCore(
+            store,
+            new($"gateway {number}")
+            {
+                Keys = new TinyContainer(),
+                Cpu = CpuWorker.Inline,
+                Warn = VolumeWarnings.Add,
+            }
+        );
         Problems = new ShareProblems(store.Time, Warnings.Add);
         _context = new ShareContext(Core, new PageCache(), world.Memory, Problems, () => world.NextLease)
         {
@@ -52,6 +60,8 @@ internal sealed class TestGateway : IShareClient
     public ShareProblems Problems { get; }
 
     public List<string> Warnings { get; } = [];
+
+    public List<string> VolumeWarnings { get; } = [];
 
     public List<string> Log { get; } = [];
 
