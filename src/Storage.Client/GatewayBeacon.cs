@@ -24,7 +24,9 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     private readonly WireWriter _body = new(256);
     private readonly LinkWatch _links = new(client.Loop, client.Transport);
     private readonly ulong _placeInRing = Coding.Crc32C.Compute(System.Text.Encoding.UTF8.GetBytes(self.Name));
+    private readonly OsdReach _reach = new();
     private GatewayReport _report = self;
+    private bool _wasUp;
     private ILoopTimer? _timer;
 
     /// <summary>Is asked for <see cref="GatewayReport.DroppedClients"/> before each report.</summary>
@@ -35,6 +37,17 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
 
     /// <summary>Is asked for <see cref="GatewayReport.UnfinishedVolumes"/> before each report.</summary>
     public Func<IReadOnlyList<string>> UnfinishedVolumes { get; set; } = static () => [];
+
+    /// <summary>Is asked for <see cref="GatewayReport.SharedAddresses"/> and <see cref="GatewayReport.HeldAddresses"/>
+    /// before each report.</summary>
+    public Func<(string Shared, string Held)> SharedAddresses { get; set; } = static () => ("", "");
+
+    /// <summary>Why clients are better off at another gateway; null if nothing is known to be wrong.</summary>
+    public string? WhyUnfit =>
+        _report.IsStopping ? "it stops"
+        : client.IsFenced ? "the cluster has fenced it"
+        : !_wasUp ? "the monitors do not know it yet"
+        : _reach.Problem;
 
     private bool IsExpected =>
         client.Map is { } map && GatewayRecord.Find(map, _report.Name) is { State: not GatewayState.Stopped };
@@ -80,6 +93,11 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
         MonitorLink link = client.MonitorLink;
         bool hasBadLinks =
             _report.Level >= FormatLevel.SickDisks && _links.Tick(client.Map, EntityKind.Client, _placeInRing);
+        if (client.Map is { } map)
+        {
+            _wasUp = _wasUp || GatewayRecord.Find(map, _report.Name) is { State: GatewayState.Up };
+            _reach.Update(client.Loop.Now, _links.Useless.Where(link => map.IsUp(link.Osd)));
+        }
 
         // A fenced gateway can serve nobody, so the monitors shall count it as down.
         if (link.Level is not { } level || (client.IsFenced && !_report.IsStopping))
@@ -97,8 +115,11 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
 
         _body.Clear();
         string chores = string.Join("; ", FailingChores());
+        (string shared, string held) = SharedAddresses();
         GatewayReport report = _report with
         {
+            SharedAddresses = shared,
+            HeldAddresses = held,
             DroppedClients = DroppedClients(),
             FailingChores = chores,
             UnfinishedVolumes = GatewayReport.Summarize(UnfinishedVolumes()),

@@ -274,6 +274,9 @@ public static class FormatLevel
     /// </summary>
     public const byte S3LargeChunks = NamedLosses;
 
+    /// <summary>The records of gateways name their shared addresses. Older monitors would drop them.</summary>
+    public const byte SharedAddresses = NamedLosses;
+
     /// <summary>The map may say <c>osd_memory_target auto</c>, which older daemons could not read.</summary>
     public const byte AutoMemory = NamedLosses;
 

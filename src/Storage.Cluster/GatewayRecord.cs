@@ -20,9 +20,11 @@ public enum GatewayState
 /// keep without reading them:
 /// <code>
 /// gateway/NAME = STATE SINCE INSTANCE OWNER HOST ADDRESS BUILD
-///                [PORTAL-ID ISCSI NVME NVME-DISCOVERY PROBLEM OPENER [CONTENDED [DAMAGED-SHARES [UNSERVED-SHARES]]]]
+///                [PORTAL-ID ISCSI NVME NVME-DISCOVERY PROBLEM OPENER [CONTENDED [DAMAGED-SHARES [UNSERVED-SHARES
+///                [SHARED-ADDRESSES]]]]]
 /// </code>
-/// The fields are percent-encoded and separated by one space. A reader ignores further fields.
+/// The fields are percent-encoded and separated by one space. Without portals, all those between BUILD and
+/// SHARED-ADDRESSES are empty. A reader ignores further fields.
 /// </summary>
 /// <param name="Name">As in <c>nbd.host1:10809</c>: the kind, a dot, the machine and the port. It stays the same when
 /// the gateway is restarted.</param>
@@ -35,6 +37,7 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
     public const int LongestText = 200;
 
     private const string Section = "gateway/";
+    private const int PortalFields = 9;
 
     /// <summary>The kinds of gateways.</summary>
     public static IReadOnlyList<string> Kinds { get; } = ["nbd", "s3"];
@@ -60,6 +63,9 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
     /// <summary>The number by which hosts tell its <see cref="Portals"/> from those of other gateways. It stays for as
     /// long as the record does. It is 0 if the gateway has no portals, or if no id was free.</summary>
     public int PortalId { get; init; }
+
+    /// <summary>The IP addresses that keepalived moves between this gateway and others, separated by spaces.</summary>
+    public string SharedAddresses { get; init; } = "";
 
     /// <summary>Whether it listens on the ports of shares while it is up. All gateways with portals do.</summary>
     public bool ServesShares => Portals is not null && PortalId != 0;
@@ -130,24 +136,34 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
                 SinceUnixMilliseconds = milliseconds,
                 Instance = number,
                 Owner = owner,
+                SharedAddresses = rest.ElementAtOrDefault(PortalFields) ?? "",
             }.WithPortals(rest)
             : null;
 
     /// <summary>Writes the record as the value of its setting.</summary>
     /// <returns>The value.</returns>
-    public string Encode() =>
-        string.Create(CultureInfo.InvariantCulture, $"{State} {SinceUnixMilliseconds} {Instance} ")
-        + string.Join(' ', ((string[])[Owner, Host, Address, Build]).Select(Uri.EscapeDataString))
-        + (
-            Portals is var (iscsi, nvme, discovery, problem)
-                ? string.Create(CultureInfo.InvariantCulture, $" {PortalId} ")
-                    + string.Join(
-                        ' ',
-                        ((string[])[iscsi, nvme, discovery, problem, Portals.OpenerName]).Select(Uri.EscapeDataString)
-                    )
-                    + string.Concat(Portals.LaterTexts().Select(text => $" {Uri.EscapeDataString(text)}"))
-                : ""
-        );
+    public string Encode()
+    {
+        string[] later = Portals is var (iscsi, nvme, discovery, problem)
+            ?
+            [
+                PortalId.ToString(CultureInfo.InvariantCulture),
+                iscsi,
+                nvme,
+                discovery,
+                problem,
+                Portals.OpenerName,
+                .. Portals.LaterTexts(),
+            ]
+            : [];
+        if (SharedAddresses.Length > 0)
+        {
+            later = [.. later, .. Enumerable.Repeat("", PortalFields - later.Length), SharedAddresses];
+        }
+
+        return string.Create(CultureInfo.InvariantCulture, $"{State} {SinceUnixMilliseconds} {Instance} ")
+            + string.Join(' ', ((string[])[Owner, Host, Address, Build, .. later]).Select(Uri.EscapeDataString));
+    }
 
     private GatewayRecord WithPortals(string[] fields) =>
         fields is [var id, var iscsi, var nvme, var discovery, var problem, var opener, .. var later]

@@ -30,6 +30,9 @@ public static class PortLayout
     /// <summary>The first OSD.</summary>
     public const int OsdOffset = 20;
 
+    /// <summary>How far above its own port a node's gateway answers keepalived, on the loopback address.</summary>
+    public const int CheckAboveGateway = 96;
+
     /// <summary>Returns the address of a monitor's web server, or null if its ports are not the usual ones.</summary>
     /// <param name="monitor">The address at which the monitor exchanges messages.</param>
     /// <param name="admin">The address of its admin API.</param>

@@ -265,6 +265,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     {
         await _session!.WriteMetricsAsync(page);
         _api?.WriteMetrics(page);
+        _registration?.WriteMetrics(page);
         _dropped.WriteMetrics(page);
         await _loops!.WriteMetricsAsync(page);
         await _server!.WriteMetricsAsync(page);

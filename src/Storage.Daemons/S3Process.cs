@@ -95,6 +95,7 @@ public sealed class S3Process(
                 {
                     await _session.WriteMetricsAsync(page);
                     _api.WriteMetrics(page);
+                    _registration?.WriteMetrics(page);
                 });
             },
             CephMetrics = (page, _) =>

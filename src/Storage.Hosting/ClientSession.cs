@@ -264,6 +264,10 @@ public sealed class ClientSession : IAsyncDisposable
             .Add(each.Max(one => one.Longest).TotalSeconds);
     }
 
+    /// <summary>Completes when each further loop has had a turn. For any thread.</summary>
+    public Task VisitFurtherLoopsAsync() =>
+        Task.WhenAll(Further.Select(one => one.Thread.InvokeAsync(static () => { })));
+
     /// <summary>The CPU time that the client's loop has used; called on that loop.</summary>
     public TimeSpan ReadWork() => (_load ??= new LoopLoad(Thread.Loop)).Worked;
 

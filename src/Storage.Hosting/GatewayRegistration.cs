@@ -1,6 +1,9 @@
+using System.Net.Sockets;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Machine;
 using Storage.Messaging;
+using Storage.Reactor.Metrics;
 
 namespace Storage.Hosting;
 
@@ -12,6 +15,7 @@ public sealed class GatewayRegistration : IAsyncDisposable
     private readonly ClientSession _session;
     private readonly GatewayBeacon _beacon;
     private readonly string _name;
+    private AddressCheck? _check;
 
     private GatewayRegistration(DaemonContext context, ClientSession session, GatewayReport self)
     {
@@ -46,6 +50,7 @@ public sealed class GatewayRegistration : IAsyncDisposable
             new GatewayReport(GatewayRecord.NameOf(kind, place), label.Host, listen.ToString(), label.Build)
         );
         context.NameInCluster = registration._name;
+        registration.AnswerKeepalived(listen);
         await session
             .Thread.InvokeAsync(() =>
             {
@@ -56,6 +61,9 @@ public sealed class GatewayRegistration : IAsyncDisposable
         return registration;
     }
 
+    /// <summary>Adds the figures of its shared addresses; called on the client's loop.</summary>
+    public void WriteMetrics(MetricPage page) => _check?.WriteMetrics(page);
+
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
@@ -65,6 +73,43 @@ public sealed class GatewayRegistration : IAsyncDisposable
                 "the monitors have not confirmed that this gateway stops on purpose. If health reports it as down, "
                     + $"start it again or run 'storage gateway rm {_name}'"
             );
+        }
+
+        await (_check?.DisposeAsync() ?? default).ConfigureAwait(false);
+    }
+
+    // Only a gateway that listens at all addresses can serve one that comes and goes.
+    private void AnswerKeepalived(NodeAddress listen)
+    {
+        if (_context.Home.Node is not { } node || listen.Host is not ("0.0.0.0" or "::"))
+        {
+            return;
+        }
+
+        int port = listen.Port + PortLayout.CheckAboveGateway;
+        try
+        {
+            _check = new AddressCheck(
+                port,
+                node.Names,
+                new MachineAddresses(_context.WarnOfConnection).Get,
+                AskAsync,
+                _context.WarnOfConnection
+            );
+            _beacon.SharedAddresses = _check.Describe;
+        }
+        catch (Exception e) when (e is SocketException or ArgumentOutOfRangeException)
+        {
+            _context.Warn(
+                $"port {port} cannot be had for keepalived's check, so a shared address avoids this node: {e.Message}. "
+                    + "End the program that has the port ('ss -ltnp' names it), and restart the gateway"
+            );
+        }
+
+        async Task<string?> AskAsync()
+        {
+            await _session.VisitFurtherLoopsAsync().ConfigureAwait(false);
+            return await _session.Thread.InvokeAsync(() => Task.FromResult(_beacon.WhyUnfit)).ConfigureAwait(false);
         }
     }
 }

@@ -3,6 +3,7 @@ using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Nodes.Results;
 
@@ -32,40 +33,13 @@ public static class SharedAddress
 
         (string card, int bits) = FindNetworkOf(shared);
         bool isSix = shared.AddressFamily == AddressFamily.InterNetworkV6;
-        (string any, string loopback) = isSix ? ("::", "::1") : ("0.0.0.0", "127.0.0.1");
+        string any = isSix ? "::" : "0.0.0.0";
         int id = routerId ?? Math.Max(1, (int)shared.GetAddressBytes()[^1]);
-        string name = $"storage_{id}";
-        string checks = string.Join(
-            " && ",
-            from kind in kinds
-            select $"</dev/tcp/{loopback}/{node.At(kind == "s3" ? PortLayout.S3Offset : PortLayout.NbdOffset).Port}"
-        );
-        var result = new KeepalivedConfiguration
-        {
-            Text = $$"""
-                global_defs {
-                    vrrp_version 3
-                    script_user root
-                    enable_script_security
-                }
-                vrrp_script {{name}}_gateways {
-                    script "/usr/bin/timeout 1 /bin/bash -c '{{checks}}'"
-                    interval 1
-                    fall 1
-                    rise 2
-                }
-                vrrp_instance {{name}} {
-                    state BACKUP
-                    nopreempt
-                    interface {{card}}
-                    virtual_router_id {{id}}
-                    priority 100
-                    advert_int 0.2
-                    virtual_ipaddress { {{shared}}/{{bits}} }
-                    track_script { {{name}}_gateways }
-                }
-                """,
-        };
+        int[] ports =
+        [
+            .. kinds.Distinct().Select(kind => node.At(kind == "s3" ? PortLayout.S3Offset : PortLayout.NbdOffset).Port),
+        ];
+        var result = new KeepalivedConfiguration { Text = Write(shared, bits, card, id, ports) };
         if (node.Bind != any || !node.Names.Contains($"{shared}"))
         {
             IEnumerable<string> aliases = node
@@ -86,6 +60,93 @@ public static class SharedAddress
                 + "'setsebool -P keepalived_connect_any on'"
         );
         return result;
+    }
+
+    /// <summary>
+    /// Writes the configuration. A node cannot tell whether it is cut off or all others have failed, so an unfit
+    /// gateway only lowers its node's priority, and the address moves if a better node is there. Equal nodes leave the
+    /// address where it is, but two holders that meet after a partition would decide by their IP addresses. So a node
+    /// gains a little by having held it for a while.
+    /// </summary>
+    /// <param name="shared">The address.</param>
+    /// <param name="bits">The length of its network's prefix.</param>
+    /// <param name="card">The network interface.</param>
+    /// <param name="id">VRRP's number, 1 to 255.</param>
+    /// <param name="ports">The ports of the gateways that have to answer.</param>
+    public static string Write(IPAddress shared, int bits, string card, int id, int[] ports)
+    {
+        string name = $"storage_{id}";
+        string loopback = shared.AddressFamily == AddressFamily.InterNetworkV6 ? "::1" : "127.0.0.1";
+        string listen = string.Join(" && ", ports.Select(port => $"</dev/tcp/{loopback}/{port}"));
+
+        // A gateway that is reloaded keeps its clients' port open, and closes this one for a moment.
+        string answer = string.Join(
+            " && ",
+            from port in ports
+            select $"until exec <>/dev/tcp/127.0.0.1/{port + PortLayout.CheckAboveGateway}; do sleep 0.2; done"
+                + $" && echo {shared} >&0 && grep -qx {AddressCheck.Fit}"
+        );
+
+        // A client whose request was acknowledged waits without sending, so it would not notice that the address has
+        // moved. The kernel sends resets only from an address that it has, so the node has it for that moment.
+        // Old sockets would also swallow the packets of a client that keeps its port, once the address is back.
+        string sockets = $"state connected src [{shared}]";
+        string reset =
+            $"/bin/bash -c 'set -f; ss -Htn {sockets} | read || exit 0; "
+            + $"ip address add {shared} dev lo valid_lft 2 preferred_lft 2; ss -KHtn {sockets}; "
+            + $"ip address del {shared}/{8 * shared.GetAddressBytes().Length} dev lo'";
+        return $$"""
+            global_defs {
+                vrrp_version 3
+                vrrp_priority -20
+                script_user root
+                enable_script_security
+            }
+            vrrp_script {{name}}_listens {
+                script "/bin/bash -c '{{listen}}'" # without its gateways, a node never has the address
+                interval 1
+                timeout 10
+                fall 1
+                rise 2
+            }
+            vrrp_script {{name}}_holds {
+                script "/bin/bash -c 'ip -o address show dev {{card}} to {{shared}} | read'" # it wins after a partition
+                interval 1
+                timeout 10
+                fall 1
+                rise 8
+                weight 10
+                init_fail
+            }
+            vrrp_script {{name}}_gateways {
+                script "/usr/bin/timeout 3 /bin/bash -c '{{answer}}'"
+                interval 1
+                timeout 10
+                fall 1
+                rise 5
+                weight -50
+            }
+            vrrp_instance {{name}} {
+                state BACKUP
+                interface {{card}}
+                virtual_router_id {{id}}
+                priority 100
+                advert_int 0.2
+                higher_prio_send_advert true
+                garp_master_delay 1
+                garp_lower_prio_delay 1
+                garp_master_refresh 5
+                virtual_ipaddress { {{shared}}/{{bits}} }
+                track_script {
+                    {{name}}_listens
+                    {{name}}_holds
+                    {{name}}_gateways
+                }
+                notify_backup "{{reset}}"
+                notify_fault "{{reset}}"
+                notify_stop "{{reset}}"
+            }
+            """;
     }
 
     // The holder has the shared address itself, which tells nothing about the network.

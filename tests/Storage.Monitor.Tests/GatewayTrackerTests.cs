@@ -224,9 +224,59 @@ public sealed class GatewayTrackerTests
         Send(WithPortals(1) with { IsStopping = true });
         _core.Pass(1);
 
-        Assert.Null(Send(WithPortals(1), instance: 2, tenant));
+        Assert.Null(Send(WithPortals(1) with { SharedAddresses = "10.0.0.100" }, instance: 2, tenant));
         _core.Pass(1);
         Assert.Equal((GatewayState.Up, 0, null), (Record!.State, Record.PortalId, Record.Portals));
+        Assert.Empty(Record.SharedAddresses);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void TheMapNamesASharedAddressAndItsMovesMakeNoEpoch(bool hasPortals)
+    {
+        GatewayReport plain = hasPortals ? WithPortals(1) : s_nbd;
+        GatewayReport holding = plain with { SharedAddresses = "10.0.0.100 fd00::1", HeldAddresses = "fd00::1" };
+        var writer = new WireWriter();
+        (holding with { SharedAddresses = "10.0.0.100 ;reboot fd00::1" }).Encode(writer);
+        Assert.Equal(holding, GatewayReport.Decode(writer.WrittenSpan));
+
+        Send(plain);
+        _core.Pass(1);
+        GatewayRecord before = Record!;
+        Send(holding);
+        _core.Pass(1);
+        Assert.Equal(before with { SharedAddresses = holding.SharedAddresses }, Record);
+        Epoch quiet = _core.Map.Epoch;
+        Send(holding with { HeldAddresses = "" });
+        _core.Pass(1);
+        Assert.Equal(quiet, _core.Map.Epoch);
+    }
+
+    [Fact]
+    public void ASharedAddressIsAstrayAfterAWhileWithoutExactlyOneHolder()
+    {
+        const string Shared = "10.0.0.100";
+        IReadOnlyList<string> After(int seconds, string first, string second)
+        {
+            GatewayReport one = s_nbd with { SharedAddresses = Shared, HeldAddresses = first };
+            for (int i = 0; i < seconds; i++)
+            {
+                Send(one);
+                Send(one with { Name = "s3.host1:10808" });
+                Send(one with { Name = "nbd.host2:10809", Host = "host2", HeldAddresses = second });
+                _core.Pass(1);
+            }
+
+            return _core.Leader.Gateways.AstrayAddresses;
+        }
+
+        Assert.Empty(After(20, Shared, ""));
+        Assert.Empty(After(12, Shared, Shared));
+        Assert.Equal([$"{Shared} is held by host1 and host2 at once"], After(5, Shared, Shared));
+        Assert.Empty(After(1, "", Shared));
+        Assert.Empty(After(12, "", ""));
+        Assert.StartsWith($"{Shared} is held by no node of nbd.host1", Assert.Single(After(5, "", "")));
     }
 
     [Theory]

@@ -36,6 +36,7 @@ public sealed partial class HealthTests
             { "CERTIFICATE_EXPIRED", "the certificate of node.a is valid until" },
             { "NETWORK_INSECURE", "nbd on a serves plain text" },
             { "GATEWAY_DOWN", "s3.a:80 on a (10.0.0.1:80) is down since" },
+            { "SHARED_ADDRESS_ASTRAY", "10.0.0.100 is held by a and b at once" },
             { "PORTAL_UNAVAILABLE", "nbd.a:10809: port 3260 is taken" },
             { "CLIENT_DROPPED", "nbd.a:10809: NBD client at 10.0.0.9 was dropped 3 times" },
             { "VOLUME_UNFINISHED", "the rollback of p/vm1 to monday cannot be finished yet" },
@@ -567,6 +568,9 @@ public sealed partial class HealthTests
                     _core.Now
                 );
                 _core.Pass(1, 0, 1, 2);
+                break;
+            case "SHARED_ADDRESS_ASTRAY":
+                _quorum = _quorum with { AstrayAddresses = ["10.0.0.100 is held by a and b at once"] };
                 break;
             case "CLIENT_DROPPED":
                 _core.Leader.Gateways.Handle(

@@ -14,6 +14,19 @@ public static partial class HealthCodes
             "Run `storage node start` on its node. If the gateway is gone for good, run `storage gateway rm NAME`."
         );
 
+    public static HealthCode SharedAddressAstray { get; } =
+        s_gateways.Warning(
+            "SHARED_ADDRESS_ASTRAY",
+            """
+            For 15 seconds, a [shared address](../operate/networks.md#one-address-for-several-gateways) has been held by
+            no node with a running gateway, or by several nodes. Its clients wait, or lose their connections.
+            """,
+            """
+            Check with `systemctl status keepalived` that it runs on those nodes, and let VRRP (IP protocol 112) through
+            between them. If you have given the address up, restart the gateways that the details name.
+            """
+        );
+
     public static HealthCode PortalUnavailable { get; } =
         s_gateways.Warning(
             "PORTAL_UNAVAILABLE",

@@ -54,6 +54,9 @@ internal sealed class LinkProbe(IEventLoop loop, ITransport transport, EntityKin
 
     public NodeAddress Address => address;
 
+    /// <summary>The ticks since the last answer, or in which a large probe has stalled.</summary>
+    public int UselessSeconds => Math.Max(_silentSeconds, _stalledSeconds);
+
     public LinkCondition Condition =>
         _stalledSeconds >= BlockedAfter ? LinkCondition.Blocked
         : _isLossy && UInt128.TrailingZeroCount(_stalls) >= RecoveringAfter ? LinkCondition.Recovering

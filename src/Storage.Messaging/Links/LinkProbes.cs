@@ -21,6 +21,9 @@ public sealed class LinkProbes(IEventLoop loop, ITransport transport, EntityKind
     /// <summary>Whether most links are bad, which points to the prober's own host.</summary>
     public bool AreMostBad => Bad.Count > 1 && 2 * Bad.Count > _probes.Count;
 
+    /// <summary>For how many ticks each link has carried no data. That is 0 or 1 for a sound one.</summary>
+    public IEnumerable<(ulong Peer, int Seconds)> Useless => _probes.Select(one => (one.Key, one.Value.UselessSeconds));
+
     /// <summary>Whether it is time for <see cref="Tick"/>.</summary>
     public bool IsDue => loop.Now >= _nextAt;
 

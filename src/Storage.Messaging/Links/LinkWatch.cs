@@ -26,6 +26,10 @@ public sealed class LinkWatch(IEventLoop loop, ITransport transport)
     /// <summary>Whether most links are bad, which points to this daemon's own host.</summary>
     public bool AreMostBad => _probes.AreMostBad;
 
+    /// <summary>See <see cref="LinkProbes.Useless"/>.</summary>
+    public IEnumerable<(OsdId Osd, int Seconds)> Useless =>
+        _probes.Useless.Select(link => (new OsdId((int)link.Peer), link.Seconds));
+
     /// <summary>Probes a further OSD for a while, because data to it does not get through.</summary>
     public void Doubt(OsdId osd)
     {

@@ -1,3 +1,4 @@
+using System.Net;
 using Storage.Cluster;
 using Storage.Wire;
 
@@ -8,7 +9,8 @@ namespace Storage.Messaging;
 /// <see cref="GatewayPortals.LaterTexts"/>. A gateway with <see cref="DroppedClients"/> writes all eight texts, also
 /// without portals, then its own text, and whether it has portals (bool). A gateway with
 /// <see cref="FailingChores"/> writes all of that, and then this text. <see cref="UnfinishedVolumes"/> follows in the
-/// same way. A reader ignores what follows.</summary>
+/// same way, and then <see cref="SharedAddresses"/> with <see cref="HeldAddresses"/>. A reader ignores what
+/// follows.</summary>
 /// <param name="Name">See <see cref="GatewayRecord.Name"/>.</param>
 /// <param name="Host">The name of its machine.</param>
 /// <param name="Address">HOST:PORT where it listens.</param>
@@ -24,7 +26,7 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
     private const int LongestFailingChores = 400;
     private const int LongestUnfinishedVolumes = 1000;
 
-    // Fourteen texts, and room for later fields.
+    // Sixteen texts, and room for later fields.
     private const int LongestBody = 4096;
 
     /// <summary>The newest formats that its build reads.</summary>
@@ -47,6 +49,14 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
     /// <summary>The changes of volumes that have stopped half-way, from <see cref="Summarize"/>; empty for none. It is
     /// cut to the room that the other texts leave, and monitors keep it only in memory.</summary>
     public string UnfinishedVolumes { get; init; } = "";
+
+    /// <summary>See <see cref="GatewayRecord.SharedAddresses"/>; at most <see cref="GatewayRecord.LongestText"/>
+    /// characters.</summary>
+    public string SharedAddresses { get; init; } = "";
+
+    /// <summary>Those of <see cref="SharedAddresses"/> that its machine has now. Monitors keep them only in
+    /// memory.</summary>
+    public string HeldAddresses { get; init; } = "";
 
     /// <summary>Joins sentences by <c> | </c> as far as they fit, and counts the others.</summary>
     public static string Summarize(IReadOnlyList<string> sentences)
@@ -77,26 +87,33 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
         string[] texts = Portals is var (iscsi, nvme, discovery, problem)
             ? [iscsi, nvme, discovery, problem, Portals.OpenerName, .. Portals.LaterTexts()]
             : [];
-        bool hasProblems = DroppedClients.Length + FailingChores.Length + UnfinishedVolumes.Length > 0;
-        for (int i = 0; i < (hasProblems ? PortalTexts : texts.Length); i++)
+        int afterChores = UnfinishedVolumes.Length + SharedAddresses.Length;
+        bool hasMore = DroppedClients.Length + FailingChores.Length + afterChores > 0;
+        for (int i = 0; i < (hasMore ? PortalTexts : texts.Length); i++)
         {
             writer.WriteString(texts.ElementAtOrDefault(i) ?? "");
         }
 
-        if (hasProblems)
+        if (hasMore)
         {
             writer.WriteString(DroppedClients);
             writer.WriteBoolean(Portals is not null);
         }
 
-        if (FailingChores.Length + UnfinishedVolumes.Length > 0)
+        if (FailingChores.Length + afterChores > 0)
         {
             writer.WriteString(Printable(FailingChores, LongestFailingChores));
         }
 
-        if (UnfinishedVolumes.Length > 0 && LongestBody - writer.Length - sizeof(int) is > 0 and int room)
+        string[] addresses = SharedAddresses.Length > 0 ? [SharedAddresses, HeldAddresses] : [];
+        int reserved = sizeof(int) + addresses.Sum(text => sizeof(int) + text.Length);
+        if (afterChores > 0 && LongestBody - writer.Length - reserved is > 0 and int room)
         {
             writer.WriteString(Printable(UnfinishedVolumes, Math.Min(room, LongestUnfinishedVolumes)));
+            foreach (string text in addresses)
+            {
+                writer.WriteString(text);
+            }
         }
     }
 
@@ -148,6 +165,8 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
                 FailingChores = reader.Remaining == 0 ? "" : Printable(reader.ReadString(), LongestFailingChores),
                 UnfinishedVolumes =
                     reader.Remaining == 0 ? "" : Printable(reader.ReadString(), LongestUnfinishedVolumes),
+                SharedAddresses = reader.Remaining == 0 ? "" : OnlyAddresses(reader.ReadString()),
+                HeldAddresses = reader.Remaining == 0 ? "" : OnlyAddresses(reader.ReadString()),
             };
         }
 
@@ -181,4 +200,14 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
     /// <returns>A text that is safe in logs and terminals.</returns>
     public static string Printable(string text, int longest = GatewayRecord.LongestText) =>
         string.Concat(text.Take(longest).Select(c => c is >= ' ' and <= '~' ? c : '?'));
+
+    // They become part of commands that people copy.
+    private static string OnlyAddresses(string text) =>
+        text.Length > GatewayRecord.LongestText
+            ? ""
+            : string.Join(
+                ' ',
+                text.Split(' ')
+                    .Where(word => IPAddress.TryParse(word, out IPAddress? address) && address.ToString() == word)
+            );
 }

@@ -6,7 +6,12 @@ namespace Storage.Monitor.Gateways;
 /// <summary>The health checks of NBD and S3 gateways.</summary>
 internal static class GatewayHealth
 {
-    public static void Judge(List<HealthFinding> findings, ClusterMap map, IReadOnlyList<string> dropping)
+    public static void Judge(
+        List<HealthFinding> findings,
+        ClusterMap map,
+        IReadOnlyList<string> dropping,
+        IReadOnlyList<string> astray
+    )
     {
         GatewayRecord[] all = [.. GatewayRecord.AllOf(map).Where(gateway => gateway.State != GatewayState.Stopped)];
         IEnumerable<string> summaries =
@@ -27,6 +32,17 @@ internal static class GatewayHealth
             ],
             "start the gateway on its machine ('storage node start'), and check that it reaches the monitors; if it "
                 + "is gone for good, run 'storage gateway rm NAME'"
+        );
+
+        HealthReport.Add(
+            findings,
+            HealthCodes.SharedAddressAstray,
+            astray.Count == 1
+                ? "a shared address is held by no node, or by several"
+                : $"{astray.Count} shared addresses are held by no node, or by several",
+            [.. astray],
+            "check that keepalived runs on those nodes ('systemctl status keepalived'), and let VRRP (IP protocol 112) "
+                + "through between them; if you have given the address up, restart their gateways"
         );
 
         string[] unserved =

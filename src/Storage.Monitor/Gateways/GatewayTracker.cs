@@ -26,6 +26,7 @@ internal sealed class GatewayTracker(MapLeader leader)
 
     private readonly SortedDictionary<string, Heard> _heard = new(StringComparer.Ordinal);
     private readonly OlderGateways _older = new();
+    private readonly SharedAddressWatch _addresses = new();
     private (object? Settings, GatewayRecord[] Records) _parsed = (null, []);
     private TimeSpan _watchingSince;
     private TimeSpan _now;
@@ -48,6 +49,7 @@ internal sealed class GatewayTracker(MapLeader leader)
     {
         _heard.Clear();
         _older.Clear();
+        _addresses.Clear();
         _watchingSince = _now = now;
     }
 
@@ -95,8 +97,9 @@ internal sealed class GatewayTracker(MapLeader leader)
             return null;
         }
 
-        // Hosts send their data to every portal that is announced, so a tenant's own gateway must have none.
-        report = isTenant ? report with { Portals = null } : report;
+        // Hosts send their data to every portal that is announced, so a tenant's own gateway must have none. The same
+        // holds for shared addresses.
+        report = isTenant ? report with { Portals = null, SharedAddresses = "", HeldAddresses = "" } : report;
         _heard[report.Name] = new Heard(report, instance, owner, now) { ChangedAt = before?.ChangedAt };
         if (known is not null)
         {
@@ -133,6 +136,7 @@ internal sealed class GatewayTracker(MapLeader leader)
             }
         }
 
+        _addresses.Update(now, _heard.Keys.Select(name => Fresh(name)?.Report).OfType<GatewayReport>());
         long limit = unixMilliseconds - (long)s_stoppedAreKept.TotalMilliseconds;
         foreach (
             GatewayRecord old in Records
@@ -159,6 +163,9 @@ internal sealed class GatewayTracker(MapLeader leader)
 
     /// <summary>What the gateways that report now say of clients that they keep dropping, a line for each.</summary>
     public string[] ListDroppedClients() => ListSaid(report => report.DroppedClients);
+
+    /// <inheritdoc cref="SharedAddressWatch.Astray"/>
+    public IReadOnlyList<string> AstrayAddresses => _addresses.Astray;
 
     /// <summary>What they say of their periodic work that keeps failing, a line for each.</summary>
     public string[] ListFailingChores() => ListSaid(report => report.FailingChores);
@@ -224,7 +231,8 @@ internal sealed class GatewayTracker(MapLeader leader)
 
         // Hosts wait for a gateway's portals, so these do not wait like other corrections.
         bool isUrgent =
-            (wanted?.State, wanted?.PortalId, wanted?.Portals) != (known?.State, known?.PortalId, known?.Portals);
+            (wanted?.State, wanted?.PortalId, wanted?.Portals, wanted?.SharedAddresses)
+            != (known?.State, known?.PortalId, known?.Portals, known?.SharedAddresses);
         TimeSpan pause = isUrgent ? s_betweenChanges : s_betweenCorrections;
         if (wanted != known && !(_now - heard?.ChangedAt < pause))
         {
@@ -261,6 +269,7 @@ internal sealed class GatewayTracker(MapLeader leader)
                     Instance = heard.Instance,
                     Owner = heard.Owner,
                     Portals = report.Portals,
+                    SharedAddresses = leader.Map!.Level >= FormatLevel.SharedAddresses ? report.SharedAddresses : "",
                     PortalId = report.Portals is null ? 0 : PortalIds.Choose(known, all),
                 };
         }

@@ -70,6 +70,9 @@ public sealed record QuorumView(
     /// <summary>A line for each gateway that keeps dropping clients. Only the leader knows these.</summary>
     public IReadOnlyList<string> DroppedClients { get; init; } = [];
 
+    /// <summary>A line for each shared address that has not exactly one holder. Only the leader knows these.</summary>
+    public IReadOnlyList<string> AstrayAddresses { get; init; } = [];
+
     /// <summary>See <see cref="MonitorDaemon.Jobs"/>.</summary>
     public JobHealth Jobs { get; init; } = JobHealth.None;
 

@@ -65,6 +65,7 @@ internal sealed class QuorumStatus(
             Mirrors = Mirrors,
             UncountedBuckets = UncountedBuckets,
             DroppedClients = leads ? context.Leader.Gateways.ListDroppedClients() : [],
+            AstrayAddresses = leads ? context.Leader.Gateways.AstrayAddresses : [],
             Jobs = leads
                 ? Jobs with
                 {

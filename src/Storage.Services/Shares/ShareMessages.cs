@@ -88,7 +88,7 @@ public static class ShareMessages
             (share.CommonPort, share.Path) = reach.CommonPort is { } common
                 ? (common, SharePaths.Of(map, info.Name))
                 : (0, "");
-            WriteLines(share);
+            WriteLines(share, TimeoutOptionOf(map));
         }
 
         if (info.Openers.All.Count > 0)
@@ -102,7 +102,7 @@ public static class ShareMessages
     }
 
     // At its own port a share is the root. NFS 3 takes its name there too, and libnfs needs one.
-    private static void WriteLines(Share share)
+    private static void WriteLines(Share share, string options)
     {
         const int PortOfNfs = 2049;
         if (share.Hosts is [var host, ..])
@@ -110,7 +110,7 @@ public static class ShareMessages
             bool isByName = share.CommonPort != 0;
             string port = (isByName ? share.CommonPort : share.Port).ToString(CultureInfo.InvariantCulture);
             host = host.Contains(':', StringComparison.Ordinal) ? $"[{host}]" : host;
-            string options = share.CommonPort == PortOfNfs ? "" : $",port={port}";
+            options += share.CommonPort == PortOfNfs ? "" : $",port={port}";
             string source = ShellWord.Quote($"{host}:{(isByName ? share.Path : "/")}");
             share.Mount = $"sudo mount -t nfs -o vers=4.2,hard{options} {source} /mnt/{share.Name}";
             share.Url =
@@ -141,12 +141,21 @@ public static class ShareMessages
         };
     }
 
-    // A loopback address is of use only on the gateway's own machine, so it comes last.
+    private static IEnumerable<GatewayRecord> ServersOf(ClusterMap map) =>
+        GatewayRecord.AllOf(map).Where(gateway => gateway is { ServesShares: true, State: Cluster.GatewayState.Up });
+
+    private static IEnumerable<string> SharedAddressesOf(ClusterMap map) =>
+        ServersOf(map).SelectMany(gateway => gateway.SharedAddresses.Split(' ', StringSplitOptions.RemoveEmptyEntries));
+
+    // A client whose server has vanished in the middle of a call learns of the new holder only when it sends
+    // something, and Linux sends its keep-alive probes after this many tenths of a second.
+    private static string TimeoutOptionOf(ClusterMap map) => SharedAddressesOf(map).Any() ? ",timeo=50" : "";
+
+    // A shared address outlives each node, so it comes first. A loopback address is of use only on the gateway's own
+    // machine, so it comes last.
     private static IEnumerable<string> HostsOf(ClusterMap map) =>
-        GatewayRecord
-            .AllOf(map)
-            .Where(gateway => gateway is { ServesShares: true, State: Cluster.GatewayState.Up })
-            .Select(HostOf)
+        SharedAddressesOf(map)
+            .Concat(ServersOf(map).Select(HostOf))
             .Distinct()
             .OrderBy(host => IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));
 

@@ -39,6 +39,25 @@ public sealed class ShareServiceTests
             Assert.True((await Services.Volumes.GetAsync(new() { Volume = Team }, Caller.Self, default)).IsShare);
         });
 
+    [Fact]
+    public void TheMountLineNamesTheSharedAddressOfBlockGateways() =>
+        _world.Run(async () =>
+        {
+            Announce(new GatewayRecord("nbd.a:1", "a", "10.0.0.1:1", "") { Portals = new(), PortalId = 1 });
+            Announce(
+                new GatewayRecord("nbd.b:1", "b", "10.0.0.2:1", "")
+                {
+                    Portals = new(),
+                    PortalId = 2,
+                    SharedAddresses = "10.0.0.100",
+                }
+            );
+            Announce(new GatewayRecord("s3.b:2", "b", "10.0.0.2:2", "") { SharedAddresses = "10.0.0.99" });
+            Share share = await CreateAsync(Team);
+            Assert.Equal(["10.0.0.100", "10.0.0.1", "10.0.0.2"], share.Hosts);
+            Assert.Matches(",timeo=50.* 10.0.0.100:/", share.Mount);
+        });
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
