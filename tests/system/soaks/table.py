@@ -315,9 +315,9 @@ def soaks(seed: int) -> list[Soak]:
         Soak(
             "keepalived",
             "",
-            "Linux's NFS clients count under a lock at an address that keepalived moves, while a gateway is killed, a "
-            "node vanishes and a disk hangs.",
-            [Run(10)],
+            "Two Linux guests run SQLite and count under a lock at an address that keepalived moves, while gateways "
+            "die, freeze and are cut off, and while a guest's network breaks for up to 10 minutes.",
+            [Run(30)],
             [*HOSTS, *LINUX_GUEST, device("/dev/net/tun", "tun"), *debian("keepalived"), disk(7)],
         ),
         Soak(
