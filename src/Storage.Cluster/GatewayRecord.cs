@@ -21,7 +21,7 @@ public enum GatewayState
 /// <code>
 /// gateway/NAME = STATE SINCE INSTANCE OWNER HOST ADDRESS BUILD
 ///                [PORTAL-ID ISCSI NVME NVME-DISCOVERY PROBLEM OPENER [CONTENDED [DAMAGED-SHARES [UNSERVED-SHARES
-///                [SHARED-ADDRESSES]]]]]
+///                [SHARED-ADDRESSES [SHARE-PORTS]]]]]]
 /// </code>
 /// The fields are percent-encoded and separated by one space. Without portals, all those between BUILD and
 /// SHARED-ADDRESSES are empty. A reader ignores further fields.
@@ -156,9 +156,10 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
                 .. Portals.LaterTexts(),
             ]
             : [];
-        if (SharedAddresses.Length > 0)
+        string[] ports = Portals is { SharePorts.Length: > 0 } ? [Portals.SharePorts] : [];
+        if (SharedAddresses.Length + ports.Length > 0)
         {
-            later = [.. later, .. Enumerable.Repeat("", PortalFields - later.Length), SharedAddresses];
+            later = [.. later, .. Enumerable.Repeat("", PortalFields - later.Length), SharedAddresses, .. ports];
         }
 
         return string.Create(CultureInfo.InvariantCulture, $"{State} {SinceUnixMilliseconds} {Instance} ")
@@ -177,6 +178,7 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
                     Contended = later.FirstOrDefault(""),
                     DamagedShares = later.ElementAtOrDefault(1) ?? "",
                     UnservedShares = later.ElementAtOrDefault(2) ?? "",
+                    SharePorts = fields.ElementAtOrDefault(PortalFields + 1) ?? "",
                 },
             }
             : this;

@@ -39,7 +39,7 @@ public sealed class ShareTests(ClusterFixture cluster)
         await s3.PutBucketAsync("shares");
         await WithKeysAsync("volume", "backup", "create", "team", "-b", "shares");
         await WithKeysAsync("volume", "restore", "team", "restored", "-b", "shares");
-        NfsFiles restored = await FilesAsync("share", "allow", "restored", "127.0.0.1", "--read-only");
+        NfsFiles restored = await FilesAsync("share", "info", "restored");
         await restored.AssertSameAsync(file, "second");
 
         (await cluster.StorageAsync("share", "rm", "team", "--force", "--now", "--with-snapshots")).Expect();
@@ -56,15 +56,10 @@ public sealed class ShareTests(ClusterFixture cluster)
         byte[] whole = [.. Words(0x8000_0028), .. ping];
         byte[] pong = Words(0x8000_0018, 7, 1, 0, 0, 0, 0);
         byte[] denial = Words(0x8000_0014, 7, 1, 1, 1, 5);
-        await cluster.WaitAsync("the share's port", async () =>
-            await TryExchangeAsync(port, whole, pong.Length) is not null
-        );
         Assert.Equal(denial, await TryExchangeAsync(port, whole, pong.Length));
 
         (await cluster.StorageAsync("share", "allow", "closed", "127.0.0.1")).Expect();
-        await cluster.WaitAsync("the new rule", async () =>
-            await TryExchangeAsync(port, whole, pong.Length) is { } reply && reply.SequenceEqual(pong)
-        );
+        Assert.Equal(pong, await TryExchangeAsync(port, whole, pong.Length));
         byte[] fragments = [.. Words(12), .. ping[..12], .. Words(0x8000_001C), .. ping[12..]];
         Assert.Equal(pong, await TryExchangeAsync(port, fragments, pong.Length));
         Assert.Equal(pong, await TryExchangeAsync(port, [.. Words(40), .. ping, .. Words(0x8000_0000)], pong.Length));

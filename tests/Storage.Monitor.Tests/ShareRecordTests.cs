@@ -89,6 +89,7 @@ public sealed class ShareRecordTests
         Do(Set(shares[2], null));
         Do(Set(shares[0], shares[0] with { Port = 3000 }));
         Do(Set(shares[1], null));
+        Assert.Equal(_core.Map.Epoch.Value, SharePortHistory.LastChangeIn(_core.Map));
         Assert.Equal(
             [20493, 20494, 20492, 20490, 20491],
             Enumerable.Range(4, 5).Select(id => Serve(Record((ulong)id)).Port)
@@ -126,6 +127,24 @@ public sealed class ShareRecordTests
         Assert.Contains($"'storage volume trash restore id:{old.Volume} --as former-20490'", advice);
         Assert.Contains($"'storage share allow id:{old.Volume} --port 20491'", advice);
         Assert.Contains($"'storage volume trash purge id:{old.Volume}'", advice);
+    }
+
+    [Fact]
+    public void AGatewaysPortsSurviveItsReportAndItsRecord()
+    {
+        var portals = new GatewayPortals
+        {
+            SharePorts = new ShareListening(7, [.. Enumerable.Range(65_000, 99)]).Encode(),
+        };
+        var writer = new WireWriter();
+        new GatewayReport("nbd.a:1", "a", "10.0.0.1:1", "") { Portals = portals }.Encode(writer);
+        var record = new GatewayRecord("nbd.a:1", "a", "", "")
+        {
+            Portals = GatewayReport.Decode(writer.ToArray()).Portals,
+        };
+        var read = ShareListening.Of(GatewayRecord.Decode(record.Name, record.Encode())!);
+        Assert.Equal(7u, read.Change);
+        Assert.Equal(Enumerable.Range(65_000, ShareListening.MostClosed), read.Closed);
     }
 
     [Fact]

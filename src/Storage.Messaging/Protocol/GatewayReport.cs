@@ -9,8 +9,8 @@ namespace Storage.Messaging;
 /// <see cref="GatewayPortals.LaterTexts"/>. A gateway with <see cref="DroppedClients"/> writes all eight texts, also
 /// without portals, then its own text, and whether it has portals (bool). A gateway with
 /// <see cref="FailingChores"/> writes all of that, and then this text. <see cref="UnfinishedVolumes"/> follows in the
-/// same way, and then <see cref="SharedAddresses"/> with <see cref="HeldAddresses"/>. A reader ignores what
-/// follows.</summary>
+/// same way, and then <see cref="SharedAddresses"/> with <see cref="HeldAddresses"/> and
+/// <see cref="GatewayPortals.SharePorts"/>. A reader ignores what follows.</summary>
 /// <param name="Name">See <see cref="GatewayRecord.Name"/>.</param>
 /// <param name="Host">The name of its machine.</param>
 /// <param name="Address">HOST:PORT where it listens.</param>
@@ -26,7 +26,7 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
     private const int LongestFailingChores = 400;
     private const int LongestUnfinishedVolumes = 1000;
 
-    // Sixteen texts, and room for later fields.
+    // Seventeen texts, and room for later fields.
     private const int LongestBody = 4096;
 
     /// <summary>The newest formats that its build reads.</summary>
@@ -87,7 +87,8 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
         string[] texts = Portals is var (iscsi, nvme, discovery, problem)
             ? [iscsi, nvme, discovery, problem, Portals.OpenerName, .. Portals.LaterTexts()]
             : [];
-        int afterChores = UnfinishedVolumes.Length + SharedAddresses.Length;
+        string ports = Portals?.SharePorts ?? "";
+        int afterChores = UnfinishedVolumes.Length + SharedAddresses.Length + ports.Length;
         bool hasMore = DroppedClients.Length + FailingChores.Length + afterChores > 0;
         for (int i = 0; i < (hasMore ? PortalTexts : texts.Length); i++)
         {
@@ -105,7 +106,7 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
             writer.WriteString(Printable(FailingChores, LongestFailingChores));
         }
 
-        string[] addresses = SharedAddresses.Length > 0 ? [SharedAddresses, HeldAddresses] : [];
+        string[] addresses = SharedAddresses.Length + ports.Length > 0 ? [SharedAddresses, HeldAddresses, ports] : [];
         int reserved = sizeof(int) + addresses.Sum(text => sizeof(int) + text.Length);
         if (afterChores > 0 && LongestBody - writer.Length - reserved is > 0 and int room)
         {
@@ -168,6 +169,11 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
                 SharedAddresses = reader.Remaining == 0 ? "" : OnlyAddresses(reader.ReadString()),
                 HeldAddresses = reader.Remaining == 0 ? "" : OnlyAddresses(reader.ReadString()),
             };
+        }
+
+        if (reader.Remaining > 0 && report.Portals is { } portals)
+        {
+            report = report with { Portals = portals with { SharePorts = Printable(reader.ReadString()) } };
         }
 
         return GatewayRecord.IsName(report.Name)

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Storage.Cluster;
 using Storage.Monitor.Admin;
 using Storage.Monitor.Core;
@@ -26,6 +27,10 @@ internal sealed class ShareVerbs(MapLeader leader)
         draft.SetConfiguration(ShareRecord.KeyOf((before ?? after)!.Volume), after?.Encode());
         if (draft.Base.Level >= FormatLevel.CommonSharePort)
         {
+            draft.SetConfiguration(
+                SharePortHistory.ChangedKey,
+                draft.Epoch.Value.ToString(CultureInfo.InvariantCulture)
+            );
             if (before is not null && before.Port != after?.Port)
             {
                 string? freed = draft.GetConfiguration(SharePortHistory.FreedKey);

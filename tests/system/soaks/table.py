@@ -296,6 +296,13 @@ def soaks(seed: int) -> list[Soak]:
             [*LINUX_GUEST, disk(6)],
         ),
         Soak(
+            "portmapper",
+            "",
+            "Linux's tools and libnfs find shares through a gateway's own portmapper, and through rpcbind.",
+            [Run(3)],
+            [root(), *debian("rpcbind", "showmount:nfs-common", "nfs-cp:libnfs-utils", "ip:iproute2")],
+        ),
+        Soak(
             "vhost",
             "[ROUNDS] [SEED]",
             "A guest verifies its vhost-user disk while its gateway is killed, the volume grows and moves, and the "
