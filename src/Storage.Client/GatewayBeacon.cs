@@ -32,6 +32,9 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     /// <summary>Is asked for <see cref="GatewayReport.DroppedClients"/> before each report.</summary>
     public Func<string> DroppedClients { get; set; } = static () => "";
 
+    /// <summary>Is asked for <see cref="GatewayReport.FullShares"/> before each report.</summary>
+    public Func<IReadOnlyList<string>> FullShares { get; set; } = static () => [];
+
     /// <summary>Is asked for <see cref="GatewayReport.FailingChores"/> before each report.</summary>
     public Func<IEnumerable<string>> FailingChores { get; set; } = static () => [];
 
@@ -122,6 +125,7 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
             HeldAddresses = held,
             DroppedClients = DroppedClients(),
             FailingChores = chores,
+            FullShares = GatewayReport.Summarize(FullShares()),
             UnfinishedVolumes = GatewayReport.Summarize(UnfinishedVolumes()),
         };
         report.Encode(_body);

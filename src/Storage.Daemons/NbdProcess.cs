@@ -162,7 +162,8 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     {
         beacon.DroppedClients = _dropped.Describe;
         beacon.UnfinishedVolumes = () => _chores!.UnfinishedVolumes;
-        beacon.FailingChores = () => [.. _chores!.Failing, .. _api?.FailingChores ?? []];
+        beacon.FullShares = () => _shares?.Full ?? [];
+        beacon.FailingChores = () => [.. _chores!.Failing, .. _api?.FailingChores ?? [], .. _shares?.Failing ?? []];
         if (plan is null)
         {
             _vhost?.AnnounceProblemTo(beacon.Announce);

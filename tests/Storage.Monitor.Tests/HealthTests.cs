@@ -41,6 +41,7 @@ public sealed partial class HealthTests
             { "CLIENT_DROPPED", "nbd.a:10809: NBD client at 10.0.0.9 was dropped 3 times" },
             { "VOLUME_UNFINISHED", "the rollback of p/vm1 to monday cannot be finished yet" },
             { "SHARE_DAMAGED", "nbd.a:10809: team: a page is damaged" },
+            { "SHARE_NEARFULL", "share p/team: 1 MiB of 24 MiB are free" },
             { "SHARE_UNSERVED", "nbd.a:10809: team: port 2049 is taken" },
             { "PATHS_CONTENDED", "nbd.a:10809 keeps handing over the lock of p/vm1, p/vm2" },
             { "FAST_DEVICE_DOWN", "(NVMe 7) on host1 holds the journals and databases of osd.1, osd.2" },
@@ -599,6 +600,24 @@ public sealed partial class HealthTests
                 _quorum = _quorum with
                 {
                     Jobs = JobHealth.None with { UnfinishedVolumes = _core.Leader.Gateways.ListUnfinishedVolumes() },
+                };
+                break;
+            case "SHARE_NEARFULL":
+                var full = new Wire.WireWriter();
+                new Messaging.GatewayReport("nbd.a:10809", "a", "10.0.0.1:10809", "")
+                {
+                    Portals = new(),
+                    FullShares = "share p/team: 1 MiB of 24 MiB are free",
+                }.Encode(full);
+                _core.Leader.Gateways.Handle(
+                    Messaging.GatewayReport.Decode(full.WrittenSpan),
+                    1,
+                    Principal.Anybody,
+                    _core.Now
+                );
+                _quorum = _quorum with
+                {
+                    Jobs = JobHealth.None with { FullShares = _core.Leader.Gateways.ListFullShares() },
                 };
                 break;
             case "GATEWAY_DOWN":

@@ -72,6 +72,13 @@ public static partial class HealthCodes
             "Delete data, or raise `quota_objects` or `quota_bytes`, as in `storage pool set POOL quota_bytes SIZE`."
         );
 
+    public static HealthCode ShareNearFull { get; } =
+        s_space.Warning(
+            "SHARE_NEARFULL",
+            "The files of a share take 90 % of it or more. When it is full, its clients' writes fail with `ENOSPC`.",
+            "Remove files, or make the share larger with `storage share resize`, which works while it is mounted."
+        );
+
     public static HealthCode PoolFull { get; } =
         s_space.Warning(
             "POOL_FULL",

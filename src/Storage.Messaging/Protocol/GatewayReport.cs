@@ -10,7 +10,7 @@ namespace Storage.Messaging;
 /// without portals, then its own text, and whether it has portals (bool). A gateway with
 /// <see cref="FailingChores"/> writes all of that, and then this text. <see cref="UnfinishedVolumes"/> follows in the
 /// same way, and then <see cref="SharedAddresses"/> with <see cref="HeldAddresses"/> and
-/// <see cref="GatewayPortals.SharePorts"/>. A reader ignores what follows.</summary>
+/// <see cref="GatewayPortals.SharePorts"/>, and last <see cref="FullShares"/>. A reader ignores what follows.</summary>
 /// <param name="Name">See <see cref="GatewayRecord.Name"/>.</param>
 /// <param name="Host">The name of its machine.</param>
 /// <param name="Address">HOST:PORT where it listens.</param>
@@ -58,6 +58,10 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
     /// memory.</summary>
     public string HeldAddresses { get; init; } = "";
 
+    /// <summary>The shares that are nearly full, from <see cref="Summarize"/>; empty for none. It comes last, is cut to
+    /// the room that the other texts leave, and monitors keep it only in memory.</summary>
+    public string FullShares { get; init; } = "";
+
     /// <summary>Joins sentences by <c> | </c> as far as they fit, and counts the others.</summary>
     public static string Summarize(IReadOnlyList<string> sentences)
     {
@@ -88,7 +92,8 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
             ? [iscsi, nvme, discovery, problem, Portals.OpenerName, .. Portals.LaterTexts()]
             : [];
         string ports = Portals?.SharePorts ?? "";
-        int afterChores = UnfinishedVolumes.Length + SharedAddresses.Length + ports.Length;
+        int afterVolumes = SharedAddresses.Length + ports.Length + FullShares.Length;
+        int afterChores = UnfinishedVolumes.Length + afterVolumes;
         bool hasMore = DroppedClients.Length + FailingChores.Length + afterChores > 0;
         for (int i = 0; i < (hasMore ? PortalTexts : texts.Length); i++)
         {
@@ -106,7 +111,7 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
             writer.WriteString(Printable(FailingChores, LongestFailingChores));
         }
 
-        string[] addresses = SharedAddresses.Length + ports.Length > 0 ? [SharedAddresses, HeldAddresses, ports] : [];
+        string[] addresses = afterVolumes > 0 ? [SharedAddresses, HeldAddresses, ports] : [];
         int reserved = sizeof(int) + addresses.Sum(text => sizeof(int) + text.Length);
         if (afterChores > 0 && LongestBody - writer.Length - reserved is > 0 and int room)
         {
@@ -114,6 +119,11 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
             foreach (string text in addresses)
             {
                 writer.WriteString(text);
+            }
+
+            if (FullShares.Length > 0 && LongestBody - writer.Length - sizeof(int) is > 0 and int left)
+            {
+                writer.WriteString(Printable(FullShares, Math.Min(left, LongestUnfinishedVolumes)));
             }
         }
     }
@@ -171,9 +181,14 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
             };
         }
 
-        if (reader.Remaining > 0 && report.Portals is { } portals)
+        if (reader.Remaining > 0)
         {
-            report = report with { Portals = portals with { SharePorts = Printable(reader.ReadString()) } };
+            string ports = Printable(reader.ReadString());
+            report = report with
+            {
+                Portals = report.Portals is { } portals ? portals with { SharePorts = ports } : null,
+                FullShares = reader.Remaining == 0 ? "" : Printable(reader.ReadString(), LongestUnfinishedVolumes),
+            };
         }
 
         return GatewayRecord.IsName(report.Name)

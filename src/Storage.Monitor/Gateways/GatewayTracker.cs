@@ -185,6 +185,19 @@ internal sealed class GatewayTracker(MapLeader leader)
                 ),
         ];
 
+    /// <summary>The shares that are nearly full. Every gateway sees the same ones, but a tenant's own one may not speak
+    /// of them.</summary>
+    public string[] ListFullShares() =>
+        _heard
+            .Keys.Select(name => Fresh(name)?.Report)
+            .Select(report =>
+                report is { IsStopping: false, Portals: not null }
+                    ? report.FullShares.Split(" | ", StringSplitOptions.RemoveEmptyEntries)
+                    : []
+            )
+            .MaxBy(lines => lines.Length)
+        ?? [];
+
     private string[] ListSaid(Func<GatewayReport, string> text) =>
         [
             .. from name in _heard.Keys

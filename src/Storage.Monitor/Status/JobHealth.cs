@@ -22,6 +22,10 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
     /// <summary>A line for each change of a volume that has stopped half-way.</summary>
     public IReadOnlyList<string> UnfinishedVolumes { get; init; } = [];
 
+    /// <summary>A line for each share that the gateways' survey has found nearly full, as <c>share NAME: …</c>. The
+    /// last one may count the others.</summary>
+    public IReadOnlyList<string> FullShares { get; init; } = [];
+
     /// <summary>Whether every schedule that has missed a run has done so with the error of a job that has failed.
     /// </summary>
     internal bool AreMissedBecauseOfJobs =>
@@ -86,6 +90,16 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
             [.. UnfinishedVolumes],
             "do what 'storage health --detail' says, or remove the cause that it names, such as a lack of space; a "
                 + "block gateway then finishes rollbacks and removals by itself"
+        );
+        HealthReport.Add(
+            findings,
+            HealthCodes.ShareNearFull,
+            "shares are full or nearly full: "
+                + CauseText.Join(
+                    FullShares.Select(line => line.Split([' ', ':']) is ["share", var name, ..] ? name : "others")
+                ),
+            [.. FullShares],
+            "remove files, or make the share larger with 'storage share resize'; 'storage share ls' shows the fill"
         );
         HealthReport.Add(
             findings,

@@ -71,6 +71,7 @@ internal sealed class QuorumStatus(
                 {
                     Chores = [.. Jobs.Chores, .. context.Leader.Gateways.ListFailingChores()],
                     UnfinishedVolumes = context.Leader.Gateways.ListUnfinishedVolumes(),
+                    FullShares = context.Leader.Gateways.ListFullShares(),
                 }
                 : Jobs,
             Contents = Contents,
