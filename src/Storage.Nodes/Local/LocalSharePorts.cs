@@ -10,7 +10,7 @@ namespace Storage.Local;
 /// machine.</summary>
 internal static class LocalSharePorts
 {
-    /// <summary>Sets each end of the range, and the common port, that neither an operator nor an earlier start has set.</summary>
+    /// <summary>Sets the range's ends and the common port, unless an operator or an earlier start has.</summary>
     /// <returns>Why it was not set; null if all is well.</returns>
     public static async Task<string?> TrySetAsync(
         ClusterFile cluster,

@@ -63,7 +63,7 @@ internal sealed class FrontLink
         }
     }
 
-    /// <summary>Sends a call that the front has written itself, and takes the reply as the other overload does.</summary>
+    /// <summary>The same for a call that the front has written itself.</summary>
     /// <exception cref="ShareStoppedException">The outcome is unknown.</exception>
     public async ValueTask CallAsync(XdrWriter call, XdrWriter reply)
     {
