@@ -288,6 +288,10 @@ public static class FormatLevel
     /// gateways do not know.</summary>
     public const byte CommonSharePort = NamedLosses;
 
+    /// <summary>The rules of shares may say who their users are. An older gateway could not read such a rule, and
+    /// would not serve its share.</summary>
+    public const byte ShareUsers = NamedLosses;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = NamedLosses;
 }

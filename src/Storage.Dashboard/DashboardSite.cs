@@ -34,6 +34,7 @@ public sealed class DashboardSite
         ["/volume"] = typeof(VolumePage),
         ["/jobs"] = typeof(JobList),
         ["/shares"] = typeof(SharesPage),
+        ["/share-clients"] = typeof(ShareClientsPage),
         ["/targets"] = typeof(TargetList),
         ["/target"] = typeof(TargetPage),
         ["/protection"] = typeof(ProtectionList),

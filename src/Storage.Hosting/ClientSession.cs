@@ -9,11 +9,13 @@ using Storage.Hosting.Faults;
 using Storage.Hosting.Flight;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
+using Storage.Nbd;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
 using Storage.Rpc.Admin;
 using Storage.Security;
 using Storage.Services;
+using Storage.Shares;
 using Storage.Volumes;
 
 namespace Storage.Hosting;
@@ -229,6 +231,7 @@ public sealed class ClientSession : IAsyncDisposable
                 Name = name,
                 Identity = Principal,
                 Keys = keys,
+                CallShareServer = CallShareServerAsync,
                 RootCertificate = () => Identity?.Current?.Trust.Roots ?? [],
             }
         );
@@ -270,6 +273,21 @@ public sealed class ClientSession : IAsyncDisposable
 
     /// <summary>The CPU time that the client's loop has used; called on that loop.</summary>
     public TimeSpan ReadWork() => (_load ??= new LoopLoad(Thread.Loop)).Worked;
+
+    private async Task<byte[]> CallShareServerAsync(
+        string holder,
+        RelayRequest request,
+        byte[] call,
+        CancellationToken cancellation
+    )
+    {
+        using NbdGuard? guard = Identity is { AllowsPlain: false } ? new NbdGuard(Identity, () => Inner.Map) : null;
+        return await SingleCall.RunAsync(
+            handler => NbdShareCall.ConnectAsync(Thread.Loop, Inner.Map!, holder, request, guard?.Context, handler),
+            call,
+            cancellation
+        );
+    }
 
     private static async Task<ObjectClient> StartAsync(
         LoopThread thread,

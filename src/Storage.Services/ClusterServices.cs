@@ -61,6 +61,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Says who is admitted to a share.</summary>
     public ShareAccessService ShareAccess => field ??= new(context);
 
+    /// <summary>Lists and evicts the clients of a share.</summary>
+    public ShareClientService ShareClients => field ??= new(context);
+
     /// <summary>Lists the exported volumes.</summary>
     public TargetListing TargetListing => field ??= new(context);
 

@@ -33,6 +33,10 @@ public sealed class ServiceContext
     /// <summary>The vhost-user sockets of this process; null unless it is a block gateway that has them.</summary>
     public IVhostSockets? VhostSockets { get; set; }
 
+    /// <summary>Reaches the servers of shares.</summary>
+    public ShareServerCall CallShareServer { get; init; } =
+        static (_, _, _, _) => throw new IOException("this process makes no connections to gateways");
+
     /// <summary>Runs slow computations, such as Argon2, off the loop.</summary>
     public CpuWorker Cpu { get; init; } = CpuWorker.ThreadPool;
 

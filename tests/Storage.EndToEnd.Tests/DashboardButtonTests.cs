@@ -37,6 +37,9 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         await PressAsync("share allow&volume=folder&network=10.1.0.1&read-only=on", "Done", "10.1.0.1/32 (read-only)");
         await PressAsync("share deny&volume=folder&network=10.0.0.0/24", "Done", "admits 10.1.0.1/32");
         Assert.Contains("/mnt/folder", await _browser.GetStringAsync("/shares"));
+        await PressAsync("share allow&volume=folder&network=10.1.0.1&all-squash=on&anonuid=7", "Done", "as 7:65534");
+        Assert.Contains("No clients", await _browser.GetStringAsync("/share-clients?name=folder"));
+        await PressAsync("share evict&volume=folder&client=web7", "Failed", "has no client");
         await PressAsync("share rm&volume=folder", "Done", "stays in the trash");
         await PressAsync("volume trash purge&volume=folder", "Done", "volume folder is gone");
         await PressAsync("job cancel&id=none", "Failed", "no id of a job");

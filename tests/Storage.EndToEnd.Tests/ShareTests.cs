@@ -86,6 +86,34 @@ public sealed class ShareTests(ClusterFixture cluster)
         (await cluster.StorageAsync("share", "rm", "closed", "--force", "--now")).Expect();
     }
 
+    [FactWith("nfs-cp", "nfs-ls")]
+    public async Task ARuleMapsUsersAndAnOperatorSeesAndEvictsAMachine()
+    {
+        await cluster.WholeAsync();
+        string file = cluster.TempFile("mapped");
+        await TestFiles.RandomAsync(file, 1000, 9);
+        NfsFiles share = await FilesAsync(
+            "share create seen --size 32MiB --allow 127.0.0.1 --all_squash --anonuid 4711 --anongid 4712".Split(' ')
+        );
+        await share.PutAsync(file, "mapped");
+        Assert.Matches(@"4711\s+4712", await share.ListAsync(""));
+
+        using JsonDocument info = await cluster.JsonAsync("share", "info", "seen");
+        using var kept = new TcpClient();
+        await kept.ConnectAsync(IPAddress.Loopback, info.RootElement.GetProperty("port").GetInt32());
+        await CallAsync(kept, Record(1, 100_005, 1, Opaque("/"u8)));
+        using JsonDocument listed = await cluster.JsonAsync("share", "clients", "seen");
+        JsonElement machine = Assert.Single(listed.RootElement.EnumerateArray());
+        Assert.Equal(
+            ("127.0.0.1", "3"),
+            (machine.GetProperty("address").GetString(), machine.GetProperty("version").GetString())
+        );
+
+        (await cluster.StorageAsync("share", "evict", "seen", "127.0.0.1")).Expect();
+        Assert.Empty(await ExchangeAsync(kept, [], 1));
+        (await cluster.StorageAsync("share", "rm", "seen", "--force", "--now")).Expect();
+    }
+
     [Fact]
     [Trait("Length", "long")]
     public async Task ALateFirstCallOfNfs3EndsItsConnectionBecauseNewerCallsMayHaveGoneAnotherWay()

@@ -217,6 +217,21 @@ public sealed class ShareRecordTests
         );
 
     [Fact]
+    public void NoRuleMapsUsersWhileOlderGatewaysMayRun()
+    {
+        var plain = new ShareRule(IPNetwork.Parse("10.0.0.0/24"), false, false);
+        ShareRecord record = Record(1) with { Rules = [plain with { Users = new(true, 1000, 100, true) }] };
+        Assert.Contains(
+            "cannot map a share's users",
+            new CoreHarness(level: FormatLevel.ShareUsers - 1).Admin("ShareSet", Set(null, record)).Refusal.Message,
+            StringComparison.Ordinal
+        );
+        Assert.Equal(record, ShareRecord.Decode(record.Volume, record.Encode()));
+        Assert.Null(ShareRecord.Decode(record.Volume, record.Encode() + ",more"));
+        Assert.EndsWith(" 10.0.0.0/24,rw,squash", (record with { Rules = [plain] }).Encode(), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void AGatewaysReportOfSharesIsCutAndSurvivesItsEncoding()
     {
         var writer = new WireWriter();

@@ -72,6 +72,26 @@ public sealed class NbdShareCall : IStreamHandler
         throw failure;
     }
 
+    /// <summary>Connects to the gateway that holds locks under a name, as the other overload does. A tenant can write
+    /// any holder into its volume's lock, so the address comes from the map.</summary>
+    /// <exception cref="IOException">There is no such gateway, or it refuses or does not answer.</exception>
+    public static Task ConnectAsync(
+        ReactorLoop loop,
+        ClusterMap map,
+        string holder,
+        RelayRequest request,
+        TlsContext? identity,
+        IStreamHandler handler
+    ) =>
+        ConnectAsync(
+            loop,
+            GatewayRecord.AllOf(map).FirstOrDefault(one => one.ServesShares && one.Portals!.OpenerName == holder)
+                ?? throw new IOException("the cluster map knows no such gateway"),
+            request,
+            identity,
+            handler
+        );
+
     /// <summary>Where a gateway's port for NBD may be reached: where it listens, and at the address that its portals
     /// announce, as behind a NAT. A gateway on loopback is reached nowhere else.</summary>
     public static IEnumerable<IPEndPoint> AddressesOf(GatewayRecord gateway) =>

@@ -8,15 +8,6 @@ namespace Storage.Cli.Shares;
 /// <summary><c>share allow</c> and <c>share deny</c>.</summary>
 internal static class ShareAccessCommands
 {
-    public static Option<bool> ReadOnly { get; } =
-        new("--read-only") { Description = "The hosts that this command admits may change nothing." };
-
-    public static Option<bool> NoRootSquash { get; } =
-        new("--no-root-squash")
-        {
-            Description = "Root of these hosts is root in the share too; otherwise it counts as the user nobody.",
-        };
-
     public static Option<int> Port { get; } =
         new("--port")
         {
@@ -24,34 +15,19 @@ internal static class ShareAccessCommands
             HelpName = "PORT",
         };
 
-    /// <summary>Makes a rule of each network, with what the options say.</summary>
-    public static ShareAccess[] RulesOf(Invocation run, string[] networks) =>
-        networks.Length == 0 && (run.Get(ReadOnly) || run.Get(NoRootSquash))
-            ? throw new OperatorException("--read-only and --no-root-squash describe the hosts of --allow: name some.")
-            :
-            [
-                .. Split(networks)
-                    .Select(network => new ShareAccess
-                    {
-                        Network = network,
-                        ReadOnly = run.Get(ReadOnly),
-                        NoRootSquash = run.Get(NoRootSquash),
-                    }),
-            ];
-
     public static Verb Allow()
     {
         var verb = new Verb(
             "allow",
             "Admits a network to a share, or changes its rule or its port. A clone is served from then on.",
             "storage share allow team 10.0.1.0/24",
-            "storage share allow team 10.0.1.7 --read-only"
+            "storage share allow team 10.0.1.7 --read-only",
+            "storage share allow team 10.0.2.0/24 --all-squash --anonuid 1000 --anongid 1000"
         );
         var name = verb.Takes(ShareCommands.Name());
         var networks = verb.Takes(Networks());
         networks.Arity = ArgumentArity.ZeroOrOne;
-        verb.Add(ReadOnly);
-        verb.Add(NoRootSquash);
+        ShareRuleOptions.AddTo(verb);
         verb.Add(Port);
         return verb.Does(
             async (run, cancellation) =>
@@ -63,7 +39,7 @@ internal static class ShareAccessCommands
                 var request = new AllowShareClientsRequest
                 {
                     Volume = run.Get(name),
-                    Rules = { RulesOf(run, admitted) },
+                    Rules = { ShareRuleOptions.RulesOf(run, admitted) },
                     Port = run.Get(Port),
                 };
                 Share share = await run.CallAsync(
@@ -86,7 +62,7 @@ internal static class ShareAccessCommands
                 var request = new DenyShareClientsRequest
                 {
                     Volume = run.Get(name),
-                    Networks = { Split([run.Get(networks)]) },
+                    Networks = { ShareRuleOptions.Split([run.Get(networks)]) },
                     MustExist = true,
                 };
                 Share share = await run.CallAsync(
@@ -100,7 +76,4 @@ internal static class ShareAccessCommands
 
     private static Argument<string> Networks() =>
         new("NETWORK") { Description = "As in 10.0.0.0/24, or one host's address; several are separated by commas." };
-
-    private static IEnumerable<string> Split(string[] networks) =>
-        networks.SelectMany(text => text.Split(',', StringSplitOptions.TrimEntries));
 }

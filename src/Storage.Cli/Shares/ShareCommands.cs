@@ -19,6 +19,8 @@ internal static class ShareCommands
             ShareQueryCommands.Info(),
             ShareAccessCommands.Allow(),
             ShareAccessCommands.Deny(),
+            ShareClientCommands.List(),
+            ShareClientCommands.Evict(),
             NativeCommand.IsRunning ? null : ShareMountCommands.Mount(),
             NativeCommand.IsRunning ? null : ShareMountCommands.Unmount(),
             NativeCommand.IsRunning ? null : ShareMountCommands.List(),
@@ -55,8 +57,7 @@ internal static class ShareCommands
             "Networks or addresses that are admitted, separated by commas; may be repeated.",
             "NETWORK"
         );
-        verb.Add(ShareAccessCommands.ReadOnly);
-        verb.Add(ShareAccessCommands.NoRootSquash);
+        ShareRuleOptions.AddTo(verb);
         verb.Add(ShareAccessCommands.Port);
         verb.Add(PassphraseOptions.Encrypt);
         verb.Add(PassphraseOptions.KeyFile);
@@ -67,7 +68,7 @@ internal static class ShareCommands
                 {
                     Volume = run.Get(name),
                     Size = VolumeSizes.Parse(run.Get(size)!, ServiceCalls.Warn),
-                    Rules = { ShareAccessCommands.RulesOf(run, run.Get(allow) ?? []) },
+                    Rules = { ShareRuleOptions.RulesOf(run, run.Get(allow) ?? []) },
                     Port = run.Get(ShareAccessCommands.Port),
                 };
                 if (PassphraseOptions.ForNewVolume(run, VolumeName.Parse(request.Volume)) is { } passphrase)

@@ -7,7 +7,7 @@ namespace Storage.Cluster;
 /// At which port gateways serve a share, and to whom. Records are stored among the map's settings, so gateways are told
 /// of each change, and only the monitors write them:
 /// <code>
-/// shares/volume/UUID = PORT POOL ID served|paused [NETWORK,ro|rw,root|squash]…
+/// shares/volume/UUID = PORT POOL ID served|paused [NETWORK,ro|rw,root|squash[,all|each,UID,GID,looked-up|told]]…
 /// </code>
 /// The key has a second slash, so no release lets an operator set it. Monitors cannot read volumes, so they judge a
 /// record by its <see cref="Place"/>. A gateway therefore finds the volume with <c>VolumeShares.FindAsync</c>, which

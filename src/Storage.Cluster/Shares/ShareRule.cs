@@ -7,10 +7,13 @@ namespace Storage.Cluster;
 /// <summary>Admits the hosts of a network to a share.</summary>
 /// <param name="Network">Their addresses.</param>
 /// <param name="IsReadOnly">They may change nothing.</param>
-/// <param name="AllowsRoot">Their root is root in the share too; otherwise it counts as the user nobody.</param>
+/// <param name="AllowsRoot">Their root is root in the share too; otherwise it counts as the anonymous user.</param>
 public sealed record ShareRule(IPNetwork Network, bool IsReadOnly, bool AllowsRoot)
 {
     private const int MappedPrefixBits = 96;
+
+    /// <summary>Who their users are in the share.</summary>
+    public ShareUsers Users { get; init; } = ShareUsers.Usual;
 
     /// <summary>Reads a network such as <c>10.0.0.0/24</c>, or an address, which stands for that one host.</summary>
     /// <returns>Null for anything else. That includes forms that would admit other hosts than they seem to: short or
@@ -46,10 +49,12 @@ public sealed record ShareRule(IPNetwork Network, bool IsReadOnly, bool AllowsRo
     }
 
     internal static ShareRule? Decode(string text) =>
-        text.Split(',') is [var network, ("ro" or "rw") and var access, ("root" or "squash") and var root]
+        text.Split(',') is [var network, ("ro" or "rw") and var access, ("root" or "squash") and var root, .. var rest]
         && ParseNetwork(network) is { } parsed
-            ? new ShareRule(parsed, access == "ro", root == "root")
+        && ShareUsers.Decode(rest) is { } users
+            ? new ShareRule(parsed, access == "ro", root == "root") { Users = users }
             : null;
 
-    internal string Encode() => $"{Network},{(IsReadOnly ? "ro" : "rw")},{(AllowsRoot ? "root" : "squash")}";
+    internal string Encode() =>
+        $"{Network},{(IsReadOnly ? "ro" : "rw")},{(AllowsRoot ? "root" : "squash")}{Users.Encode()}";
 }

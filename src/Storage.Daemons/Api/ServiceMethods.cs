@@ -162,6 +162,8 @@ internal static class ServiceMethods
         ["ListShares"] = s => s.ShareListing.ListAsync,
         ["AllowShareClients"] = s => s.ShareAccess.AllowAsync,
         ["DenyShareClients"] = s => s.ShareAccess.DenyAsync,
+        ["ListShareClients"] = s => s.ShareClients.ListAsync,
+        ["EvictShareClient"] = s => s.ShareClients.EvictAsync,
         ["ResizeShare"] = s => s.Shares.ResizeAsync,
         ["AdoptShare"] = s => s.ShareRepair.AdoptAsync,
         ["RemoveShare"] = s => s.Shares.RemoveAsync,

@@ -74,6 +74,7 @@ internal sealed class ShareKeeper
                     context.WarnOfConnection($"NFS connection from {host}: {problem}"),
                 Log = text => context.Log.LogInformation("{Text}", text),
                 ProtocolViolated = dropped.Add,
+                LookUpGroups = NameService.FindGroupsAsync,
                 Refused = (host, why) => context.Audit.AddRefusedLogin("nfs", "", host, why),
             }
         );
@@ -124,6 +125,7 @@ internal sealed class ShareKeeper
     {
         _portmap.WriteMetrics(page);
         _survey.WriteMetrics(page);
+        NameService.WriteMetrics(page);
         return _server.WriteMetricsAsync(page);
     }
 
@@ -145,14 +147,11 @@ internal sealed class ShareKeeper
             ? port
             : null;
 
-    // A tenant can write any holder into its volume's lock, so the address comes from the map.
     private Task DialAsync(ShareLoop loop, string holder, RelayRequest request, IStreamHandler relay) =>
         NbdShareCall.ConnectAsync(
             loop.Loop,
-            GatewayRecord
-                .AllOf(loop.Core.Store.Client.Map!)
-                .FirstOrDefault(other => other.ServesShares && other.Portals!.OpenerName == holder)
-                ?? throw new IOException("the cluster map knows no such gateway"),
+            loop.Core.Store.Client.Map!,
+            holder,
             request,
             _context.Home.Identity.AllowsPlain ? null : _guards.GetOrAdd(loop, _ => _guard.Copy()).Context,
             relay

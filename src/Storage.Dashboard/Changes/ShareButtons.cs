@@ -1,3 +1,5 @@
+using System.Globalization;
+using Storage.Coding;
 using Storage.Contracts;
 using Storage.Services;
 
@@ -9,20 +11,59 @@ internal static class ShareButtons
     public static IReadOnlyList<Button> All { get; } =
     [
         new("share create", Privilege.Volumes, "{+name} --size={size} --allow={network}", CreateAsync),
-        new("share allow", Privilege.Volumes, "{volume} {network} --read-only? --no-root-squash?", AllowAsync),
+        new(
+            "share allow",
+            Privilege.Volumes,
+            "{volume} {network} --read-only? --no-root-squash? --all-squash? --anonuid={anonuid}? "
+                + "--anongid={anongid}? --manage-gids?",
+            AllowAsync
+        ),
         new("share deny", Privilege.Volumes, "!{volume} {network}", DenyAsync),
+        new("share evict", Privilege.Volumes, "!{volume} {client}", EvictAsync),
         new("share rm", Privilege.Volumes, "!{volume} --with-snapshots", RemoveAsync),
     ];
 
-    private static IEnumerable<ShareAccess> RulesOf(Change change, string networks) =>
-        networks
+    private static IEnumerable<ShareAccess> RulesOf(Change change, string networks)
+    {
+        var rule = new ShareAccess
+        {
+            ReadOnly = change.Has("read-only"),
+            NoRootSquash = change.Has("no-root-squash"),
+            AllSquash = change.Has("all-squash"),
+            ManageGids = change.Has("manage-gids"),
+        };
+        if (change.FindOption("anonuid") is { } user)
+        {
+            rule.Anonuid = IdOf(user);
+        }
+
+        if (change.FindOption("anongid") is { } group)
+        {
+            rule.Anongid = IdOf(group);
+        }
+
+        return networks
             .Split(',', StringSplitOptions.TrimEntries)
-            .Select(network => new ShareAccess
-            {
-                Network = network,
-                ReadOnly = change.Has("read-only"),
-                NoRootSquash = change.Has("no-root-squash"),
-            });
+            .Select(network => new ShareAccess(rule) { Network = network });
+
+        static uint IdOf(string text) =>
+            uint.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out uint id)
+                ? id
+                : throw new OperatorException($"'{text}' is no number of a user or a group: 'id NAME' shows those.");
+    }
+
+    private static async Task<string> EvictAsync(ChangeRun run)
+    {
+        var request = new EvictShareClientRequest
+        {
+            Volume = run.Subject,
+            Client = run.Change.Values[^1],
+            MustExist = true,
+        };
+        return ShareClientText.TellEviction(
+            await run.CallAsync(all => all.ShareClients.EvictAsync(request, run.Caller, default))
+        );
+    }
 
     private static async Task<string> CreateAsync(ChangeRun run)
     {

@@ -113,6 +113,9 @@ public sealed class ShareVolume : ILeaseUser, IAsyncDisposable
         }
     }
 
+    /// <inheritdoc cref="VolumeRegistration.SetMachines"/>
+    public void SetMachines(IReadOnlyList<string> machines) => Session.Open.Registration.SetMachines(machines);
+
     /// <summary>Reads the header again, and with it the list of snapshots.</summary>
     public async Task RefreshAsync()
     {

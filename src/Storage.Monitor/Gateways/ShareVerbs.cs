@@ -95,6 +95,14 @@ internal sealed class ShareVerbs(MapLeader leader)
             );
         }
 
+        if (draft.Base.Level < FormatLevel.ShareUsers && record.Rules.Any(rule => rule.Users != ShareUsers.Usual))
+        {
+            return change.Refuse(
+                RefusalReason.NotAllowedNow,
+                "older gateways cannot map a share's users or look up their groups: run 'storage upgrade finish' first"
+            );
+        }
+
         if (draft.FindPool(record.Place.Pool) is not { TierOf: 0, Trash: null })
         {
             return change.Refuse(RefusalReason.NotFound, $"there is no pool with id {record.Place.Pool}");

@@ -190,6 +190,8 @@ internal static class ServiceOutages
                 (not null, null) => $"{client} would be shut out",
                 ({ IsReadOnly: false }, { IsReadOnly: true }) => $"{client} could no longer write",
                 ({ AllowsRoot: true }, { AllowsRoot: false }) => $"root of {client} would count as nobody",
+                ({ Users: var was }, { Users: var will }) when was != will =>
+                    $"users of {client} would get other ids or groups",
                 _ => null,
             };
     }

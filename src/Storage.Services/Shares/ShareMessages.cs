@@ -13,14 +13,24 @@ namespace Storage.Services;
 public static class ShareMessages
 {
     /// <summary>A rule in words, as in <c>10.0.0.0/24 (read-only)</c>.</summary>
-    public static string InWords(ShareAccess rule) =>
-        rule switch
-        {
-            { ReadOnly: true, NoRootSquash: true } => $"{rule.Network} (read-only, root not squashed)",
-            { ReadOnly: true } => $"{rule.Network} (read-only)",
-            { NoRootSquash: true } => $"{rule.Network} (root not squashed)",
-            _ => rule.Network,
-        };
+    public static string InWords(ShareAccess rule)
+    {
+        string anonymous =
+            $"{(rule.HasAnonuid ? rule.Anonuid : ShareUsers.Nobody)}:"
+            + $"{(rule.HasAnongid ? rule.Anongid : ShareUsers.Nobody)}";
+        string?[] all =
+        [
+            rule.ReadOnly ? "read-only" : null,
+            rule.NoRootSquash ? "root not squashed" : null,
+            rule.AllSquash ? $"all users as {anonymous}"
+            : rule.HasAnonuid || rule.HasAnongid ? $"anonymous as {anonymous}"
+            : null,
+            rule.ManageGids ? "groups looked up" : null,
+        ];
+        return string.Join(", ", all.OfType<string>()) is { Length: > 0 } words
+            ? $"{rule.Network} ({words})"
+            : rule.Network;
+    }
 
     /// <summary>Whom a share admits, in words.</summary>
     public static string AdmittedTo(Share share) =>
@@ -118,13 +128,23 @@ public static class ShareMessages
         }
     }
 
-    private static ShareAccess Describe(ShareRule rule) =>
-        new()
+    private static ShareAccess Describe(ShareRule rule)
+    {
+        var access = new ShareAccess
         {
             Network = rule.Network.ToString(),
             ReadOnly = rule.IsReadOnly,
             NoRootSquash = rule.AllowsRoot,
+            AllSquash = rule.Users.SquashesAll,
+            ManageGids = rule.Users.LooksUpGroups,
         };
+        if (rule.Users is not { AnonymousUser: ShareUsers.Nobody, AnonymousGroup: ShareUsers.Nobody })
+        {
+            (access.Anonuid, access.Anongid) = (rule.Users.AnonymousUser, rule.Users.AnonymousGroup);
+        }
+
+        return access;
+    }
 
     private static string NoticeOf(Share share, Contracts.Volume volume)
     {

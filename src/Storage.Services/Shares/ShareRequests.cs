@@ -60,8 +60,7 @@ internal static class ShareRequests
         );
 
     /// <summary>Reads rules. Of two for one network, the later one counts.</summary>
-    public static ShareRule[] RulesOf(IEnumerable<ShareAccess> rules) =>
-        Merge([], [.. rules.Select(rule => new ShareRule(NetworkOf(rule.Network), rule.ReadOnly, rule.NoRootSquash))]);
+    public static ShareRule[] RulesOf(IEnumerable<ShareAccess> rules) => Merge([], [.. rules.Select(RuleOf)]);
 
     /// <summary>Adds rules to others, in place of those for the same networks.</summary>
     public static ShareRule[] Merge(IReadOnlyList<ShareRule> present, ShareRule[] added)
@@ -164,6 +163,25 @@ internal static class ShareRequests
 
     /// <summary>The words of a refusal.</summary>
     public static string ReasonOf(Exception refusal) => (refusal as RpcException)?.Status.Detail ?? refusal.Message;
+
+    private static ShareRule RuleOf(ShareAccess rule)
+    {
+        var users = new ShareUsers(
+            rule.AllSquash,
+            rule.HasAnonuid ? rule.Anonuid : ShareUsers.Nobody,
+            rule.HasAnongid ? rule.Anongid : ShareUsers.Nobody,
+            rule.ManageGids
+        );
+        string? problem =
+            Math.Max(users.AnonymousUser, users.AnonymousGroup) > ShareUsers.HighestId
+                ? $"the ids of users and groups are 0 to {ShareUsers.HighestId}"
+            : rule is { AllSquash: true, NoRootSquash: true }
+                ? "--all-squash squashes root too: leave --no-root-squash out"
+            : null;
+        return problem is null
+            ? new(NetworkOf(rule.Network), rule.ReadOnly, rule.NoRootSquash) { Users = users }
+            : throw new ServiceException(ErrorCode.Invalid, problem);
+    }
 
     private static async Task<bool> IsTenantAsync(
         ServiceContext context,

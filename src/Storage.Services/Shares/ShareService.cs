@@ -218,7 +218,8 @@ public sealed class ShareService(ServiceContext context)
                     ? caller.BeforeAsync($"mounts of share {info.Name} would hang: {clients}")
                     : throw new ServiceException(
                         ErrorCode.InUse,
-                        $"share {info.Name} is in use by {clients}: unmount it there first, or add --force"
+                        $"share {info.Name} is in use by {clients}: unmount it there first, end a machine that is gone "
+                            + $"with 'storage share evict {info.Name} CLIENT', or add --force"
                     )
             );
         }

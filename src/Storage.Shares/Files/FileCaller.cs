@@ -37,9 +37,9 @@ public sealed record FileCaller(uint User, uint Group, uint[] Groups)
     /// <summary>The call for which its change leaves one of the <see cref="CallReceipts"/>; null for none.</summary>
     internal ChangingCall? Call { get; init; }
 
-    /// <summary>The same caller with <c>nobody</c> in place of root's user and group.</summary>
-    public FileCaller WithoutRoot() =>
-        IsRoot || IsInGroup(0) ? new(Squash(User), Squash(Group), Array.ConvertAll(Groups, Squash)) : this;
+    /// <summary>The same caller with other ids in place of root's user and group.</summary>
+    public FileCaller WithoutRoot(uint user = NobodyId, uint group = NobodyId) =>
+        IsRoot || IsInGroup(0) ? new(IsRoot ? user : User, Group == 0 ? group : Group, GroupsWithoutRoot(group)) : this;
 
     /// <summary>Whether it may do what only a file's owner may.</summary>
     public bool Owns(in Inode file) => IsRoot || User == file.User;
@@ -69,7 +69,7 @@ public sealed record FileCaller(uint User, uint Group, uint[] Groups)
     public bool MayTransfer(in Inode file, FileRights wanted) =>
         Owns(file) || May(file, wanted) || (wanted == FileRights.Read && May(file, FileRights.Execute));
 
-    private static uint Squash(uint id) => id == 0 ? NobodyId : id;
+    private uint[] GroupsWithoutRoot(uint group) => Array.ConvertAll(Groups, id => id == 0 ? group : id);
 }
 
 /// <summary>A caller's use of a file's data.</summary>

@@ -25,6 +25,16 @@ public interface INfsHost
     /// <summary>Takes a line for the gateway's log, about what has become of a client.</summary>
     void Log(string text);
 
+    /// <summary>Ends the connections whose grants have a <see cref="ShareGrant.Host"/>.</summary>
+    void Disconnect(string machine);
+
+    /// <summary>Asks the name service for a user's groups; none for an unknown user. It may take any time.</summary>
+    /// <exception cref="IOException">The name service has failed.</exception>
+    Task<uint[]> LookUpGroupsAsync(uint user);
+
+    /// <summary>Calls have to wait because of the name service.</summary>
+    void NoteGroupsUnknown(string why);
+
     /// <summary>Counts a read or a write of a file's data that has ended, for metrics and bills.</summary>
     void Count(VolumeOperation operation, int bytes, FileError error, TimeSpan took);
 }

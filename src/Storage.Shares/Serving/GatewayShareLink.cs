@@ -127,6 +127,8 @@ internal sealed class GatewayShareLink : IShareLink
 
         public bool IsRelayed => false;
 
+        public ShareGrant Grant { get; } = ShareGrant.Of(link._grant);
+
         public void Attach()
         {
             if ((_host = owner.TryGetHost(link._grant.Share)) is null)
@@ -153,7 +155,7 @@ internal sealed class GatewayShareLink : IShareLink
 
         public void Serve(ShareTenure tenure)
         {
-            (_tenure, _connection) = (tenure, tenure.Server.Connect(ShareGrant.Of(link._grant)));
+            (_tenure, _connection) = (tenure, tenure.Server.Connect(Grant));
             Tell(() => link._reached.TrySetResult());
         }
 

@@ -39,6 +39,8 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
 
     public bool IsRelayed => _grant is { Hops: > 0 };
 
+    public ShareGrant Grant => field ??= ShareGrant.Of(_grant!);
+
     private bool IsRouted => _calls is not null || _relay is { IsConnected: true };
 
     public void OnConnected(IByteStream stream)
@@ -104,7 +106,7 @@ internal sealed class ShareConnection(ShareLoop owner, Guid share, Func<IPAddres
 
     public void Serve(ShareTenure tenure)
     {
-        _calls = new RpcStream(Stream, tenure, tenure.Server.Connect(ShareGrant.Of(_grant!)), _owner);
+        _calls = new RpcStream(Stream, tenure, tenure.Server.Connect(Grant), _owner);
         Stream.ResumeReceiving();
     }
 

@@ -15,6 +15,9 @@ public interface IShareClient
     /// <summary>Another gateway has passed it on.</summary>
     bool IsRelayed { get; }
 
+    /// <summary>What it may do.</summary>
+    ShareGrant Grant { get; }
+
     /// <summary>This gateway owns the share, and takes calls.</summary>
     void Serve(ShareTenure tenure);
 
@@ -47,6 +50,9 @@ public sealed record ShareContext(
 {
     /// <summary>Takes lines for the gateway's log, about what has become of clients.</summary>
     public Action<string> Log { get; init; } = static _ => { };
+
+    /// <inheritdoc cref="INfsHost.LookUpGroupsAsync"/>
+    public Func<uint, Task<uint[]>> LookUpGroups { get; init; } = ShareServerOptions.NoNameService;
 }
 
 /// <summary>
@@ -71,6 +77,7 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
     private string _name = uuid.ToString();
     private long _usedAt;
     private long _tickedAt;
+    private int? _namedAt; // the server's clients when the header was last given the machines; null if that is due
     private bool _isStopping;
     private bool _isOpen;
     private bool _hasRunOutOfRoom;
@@ -101,6 +108,7 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
     public void Attach(IShareClient client)
     {
         _clients.Add(client);
+        _namedAt = null;
         Route(client);
         _running ??= RunAsync();
     }
@@ -109,7 +117,10 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
     public void Detach(IShareClient client)
     {
         _clients.Remove(client);
-        _usedAt = _time.GetTimestamp();
+        _namedAt = null;
+
+        // Whoever keeps asking whether all clients have left must not keep the share open.
+        _usedAt = client.Grant.IsOfOperator ? _usedAt : _time.GetTimestamp();
     }
 
     /// <summary>Answers what is under way, writes a checkpoint, and gives the share up.</summary>
@@ -207,6 +218,7 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
         bool isMoving = false;
         _name = volume.Session.Info.Name.ToString();
         volume.Changed += Wake;
+        _namedAt = null;
 
         // A paused relay does not know that it was, and would pass on calls that were long since repeated elsewhere.
         volume.RelayFellSilent += () => _clients.FindAll(client => client.IsRelayed).ForEach(client => client.Close());
@@ -220,6 +232,7 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
 
             SetRoute(HasStalled ? null : volume.Holder, null);
             _tickedAt = _time.GetTimestamp();
+            NameMachines(volume);
             await _woken.Task;
             volume.Tick();
         }
@@ -228,14 +241,39 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
         using ShareTenure tenure = await ShareTenure.StartAsync(context, volume, _hasRunOutOfRoom);
         _hasRunOutOfRoom = false;
         context.Problems.NoteServed(uuid, volume.Incarnation);
+        tenure.Evicted += machine =>
+            _clients
+                .FindAll(client => client.Grant is { IsOfOperator: false } grant && grant.Host == machine)
+                .ForEach(client => client.Close());
         SetRoute(null, tenure);
         while (IsWanted && !isMoving && !volume.IsLost && tenure.Failure is null)
         {
+            NameMachines(volume);
             await _woken.Task;
             tenure.Tick();
         }
 
         await (tenure.Failure is { } failure ? Task.FromException(failure) : tenure.EndInOrderAsync());
+    }
+
+    // Commands that find the share in use take the machines from its header.
+    private void NameMachines(ShareVolume volume)
+    {
+        int clients = Tenure?.Server.Clients ?? 0;
+        if (_namedAt != clients)
+        {
+            _namedAt = clients;
+            volume.SetMachines([
+                .. _clients
+                    .Select(client => client.Grant)
+                    .Where(grant => !grant.IsOfOperator)
+                    .Select(grant => grant.Host)
+                    .Concat(Tenure?.Server.Hosts ?? [])
+                    .Select(ShareGrant.MachineOf)
+                    .Distinct()
+                    .Order(StringComparer.Ordinal),
+            ]);
+        }
     }
 
     private void Wake()

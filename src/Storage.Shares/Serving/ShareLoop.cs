@@ -22,7 +22,11 @@ public sealed class ShareLoop : IDisposable
     {
         (Server, Loop, Core) = (server, loop.Thread.Loop, loop.Core);
         Table = first?.Table.CreateFor(Loop) ?? new(Loop, MostConnections, StallPeriod);
-        _context = new(Core, new PageCache(), server.Memory, server.Problems, () => Lease) { Log = Options.Log };
+        _context = new(Core, new PageCache(), server.Memory, server.Problems, () => Lease)
+        {
+            Log = Options.Log,
+            LookUpGroups = Options.LookUpGroups,
+        };
     }
 
     /// <summary>The event loop.</summary>

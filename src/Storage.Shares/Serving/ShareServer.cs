@@ -31,8 +31,13 @@ public sealed record ShareServerOptions(
     /// <summary>Takes lines for the gateway's log, about what has become of clients.</summary>
     public Action<string> Log { get; init; } = static _ => { };
 
+    /// <inheritdoc cref="INfsHost.LookUpGroupsAsync"/>
+    public Func<uint, Task<uint[]>> LookUpGroups { get; init; } = NoNameService;
+
     /// <summary>Is told the address of a client that is not admitted, and why.</summary>
     public Action<string, string> Refused { get; init; } = static (_, _) => { };
+
+    internal static Task<uint[]> NoNameService(uint user) => throw new IOException("the gateway has none");
 }
 
 /// <summary>

@@ -42,6 +42,9 @@ public sealed class ShareTenure : INfsHost, ICallServer, IDisposable
         volume.Changed += OnChanged;
     }
 
+    /// <summary>The connections whose grants have a <see cref="ShareGrant.Host"/> are to end.</summary>
+    internal event Action<string>? Evicted;
+
     /// <summary>What the volume's header said when it was last read.</summary>
     public VolumeInfo Info => _volume.Session.Info;
 
@@ -107,6 +110,17 @@ public sealed class ShareTenure : INfsHost, ICallServer, IDisposable
     void ICallServer.Charge(ConnectionMemory memory) => memory.ChargeTo(Info);
 
     void INfsHost.Log(string text) => _context.Log($"share {Info.Name}: {text}");
+
+    void INfsHost.Disconnect(string machine) => Evicted?.Invoke(machine);
+
+    Task<uint[]> INfsHost.LookUpGroupsAsync(uint user) => _context.LookUpGroups(user);
+
+    void INfsHost.NoteGroupsUnknown(string why) =>
+        _context.Problems.NoteUnserved(
+            Info.Uuid,
+            $"{Info.Name}",
+            $"users wait for the name service of the gateway's machine to name their groups: {why}"
+        );
 
     Task INfsHost.RefreshSnapshotsAsync() => _volume.RefreshAsync();
 

@@ -5,7 +5,8 @@ using Storage.Simulation.Running;
 namespace Storage.Simulation.Shares;
 
 /// <summary>Counts in a file under a lock. Now and then it falls silent while it holds the lock, and only then may it
-/// lose the lock. It must never write once another client has had the lock.</summary>
+/// lose the lock. The operator evicts it in some of these silences. It must never write once another client has had
+/// the lock.</summary>
 internal sealed class CountingUser(ClientNode node, ShareModel model, string name, bool usesCommonPort)
     : ShareUser(node, model, name, usesCommonPort)
 {
@@ -56,6 +57,7 @@ internal sealed class CountingUser(ClientNode node, ShareModel model, string nam
         {
             _wasSilent = true;
             Silence = Task.Delay(ShareModel.Lease * (0.5 + (2.5 * Draws.NextDouble())), Loop.TimeProvider);
+            Silence = Draws.Next(3) == 0 ? Task.WhenAll(Silence, Model.Evict(Name)) : Silence;
         }
 
         await PauseAsync(Cluster.Scenario.ThinkTime);

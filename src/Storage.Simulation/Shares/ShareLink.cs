@@ -57,6 +57,8 @@ internal sealed class ShareLink : IShareClient, IShareLink
 
     public bool IsRelayed => _hops > 0;
 
+    public ShareGrant Grant => _grant;
+
     public bool IsOpen => !_closed.Task.IsCompleted && _far.IsAlive;
 
     /// <summary>Sends a call.</summary>
@@ -181,17 +183,20 @@ internal sealed class ShareLink : IShareClient, IShareLink
         }
     }
 
-    private async Task<byte[]?> ServeAsync(byte[] call)
+    private Task<byte[]?> ServeAsync(byte[] call) =>
+        ServeAsync(call, (record, reply) =>
+            _front?.HandleAsync(record, _connection!, reply) ?? _tenure!.HandleAsync(record, _connection!, reply)
+        );
+
+    /// <summary>Has a server carry out a call; null if its outcome is unknown.</summary>
+    public static async Task<byte[]?> ServeAsync(byte[] call, Func<BufferSegment, XdrWriter, ValueTask> handle)
     {
         PageBuffer record = BufferPool.Shared.Rent(call.Length);
         using var reply = new XdrWriter();
         try
         {
             call.CopyTo(record.Span);
-            await (
-                _front?.HandleAsync(record.Slice(0, call.Length), _connection!, reply)
-                ?? _tenure!.HandleAsync(record.Slice(0, call.Length), _connection!, reply)
-            );
+            await handle(record.Slice(0, call.Length), reply);
             return reply.ToArray();
         }
         catch (ShareStoppedException)

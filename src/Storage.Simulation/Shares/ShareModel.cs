@@ -22,6 +22,10 @@ internal sealed class ShareModel(Action<Exception> failed)
 
     public List<ShareNode> Gateways { get; } = [];
 
+    /// <summary>Has the operator evict a client by its name. When the task has ended, that can no longer take effect
+    /// later.</summary>
+    public Func<string, Task> Evict { get; set; } = null!;
+
     /// <summary>The faults have ended, so no client falls silent any more.</summary>
     public bool IsCalm { get; set; }
 

@@ -55,6 +55,18 @@ internal sealed class ShareNode(SimulatedCluster cluster, int number, ShareModel
         return _host;
     }
 
+    /// <summary>Carries an operator's call to the share's server; called as the gateway.</summary>
+    /// <returns>The reply; null if this gateway does not have the share, or has lost it meanwhile.</returns>
+    public async Task<byte[]?> AskAsync(byte[] call)
+    {
+        var grant = new ShareGrant("operator", IsReadOnly: false, AllowsRoot: false) { IsOfOperator = true };
+        return _host?.Tenure is { } tenure
+            ? await ShareLink.ServeAsync(call, (record, to) =>
+                tenure.HandleAsync(record, tenure.Server.Connect(grant), to)
+            )
+            : null;
+    }
+
     /// <summary>Gives the share up in good order, as a gateway does that is stopped.</summary>
     public void HandOver() =>
         Loop?.Post(_ => Workload.Watch(_host?.StopAsync() ?? Task.CompletedTask, model.Failed), null);

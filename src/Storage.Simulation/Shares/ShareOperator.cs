@@ -3,6 +3,7 @@ using System.Text;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Files;
+using Storage.Nfs;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Gateways;
 using Storage.Simulation.Running;
@@ -12,8 +13,8 @@ using Storage.Volumes;
 
 namespace Storage.Simulation.Shares;
 
-/// <summary>The operator of the share. It grows the share, stops its owner, and checks snapshots while clients use it.
-/// </summary>
+/// <summary>The operator of the share. It grows the share, stops its owner, evicts clients, and checks snapshots while
+/// clients use it.</summary>
 internal sealed class ShareOperator(ClientNode node, ShareModel model) : Workload(node.Loop!, node.Cluster.NextRandom())
 {
     private static readonly VolumeName s_share = ShareModel.Name;
@@ -42,6 +43,37 @@ internal sealed class ShareOperator(ClientNode node, ShareModel model) : Workloa
             node.Cluster.Scenario.CommonPortClients > 0 ? [new(new(IPAddress.Loopback, 32), false, true)] : [];
         await Store.Shares.ServeAsync(info, 0, _ => rules, default);
         model.Uuid = info.Uuid;
+    }
+
+    /// <inheritdoc cref="ShareModel.Evict"/>
+    public async Task EvictAsync(string client)
+    {
+        await PauseAsync(ShareModel.Lease);
+        if (model.Gateways.Find(gateway => gateway.IsOwner) is not { Loop: { } life } owner)
+        {
+            return;
+        }
+
+        bool hasEnded = false;
+        life.Post(_ => Watch(RunAsync(), model.Failed), null);
+        while (!hasEnded && life.IsAlive)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(20), Store.Time);
+        }
+
+        async Task RunAsync()
+        {
+            if (
+                await owner.AskAsync(OperatorCalls.List(findsPaths: true)) is { } listed
+                && OperatorCalls.ReadRoll(listed).Clients.FirstOrDefault(one => one.Name == client) is { } found
+                && await owner.AskAsync(OperatorCalls.Evict([found.Id])) is not null
+            )
+            {
+                node.Cluster.Coverage.Count("share.evicted");
+            }
+
+            hasEnded = true;
+        }
     }
 
     /// <summary>When the clients have ended: checks the share once more, and removes it.</summary>

@@ -24,6 +24,7 @@ internal sealed class ShareStage : IGatewayStage
         _node = new ClientNode(cluster, OperatorNumber, history, clock.OnBroken, isIdle: true);
         _node.Start();
         _operator = new ShareOperator(_node, _model);
+        _model.Evict = _operator.EvictAsync;
         clock.AwaitAll([_node.Do(_operator.CreateAsync)], TimeSpan.FromSeconds(30), "the share is not made");
         _model.Gateways.AddRange(
             Enumerable.Range(1, cluster.Scenario.BlockGateways).Select(i => new ShareNode(cluster, i, _model))

@@ -15,6 +15,7 @@ public sealed class VolumeRegistration
     private readonly SilentOpeners _others;
     private readonly List<VolumeClient> _clients = [];
     private readonly long _since;
+    private VolumeClient[] _machines = [];
     private Task _work = Task.CompletedTask;
     private bool _entered;
     private bool _left;
@@ -58,10 +59,11 @@ public sealed class VolumeRegistration
         get
         {
             // Clients whose names differ come first, so that many connections of one node do not hide another node.
-            VolumeClient[] distinct = [.. _clients.DistinctBy(client => string.Join(' ', client.Names))];
+            IReadOnlyList<VolumeClient> clients = _clients.Count > 0 && _machines.Length > 0 ? _machines : _clients;
+            VolumeClient[] distinct = [.. clients.DistinctBy(client => string.Join(' ', client.Names))];
             VolumeClient[] listed =
             [
-                .. distinct.Concat(_clients.Where(client => !distinct.Contains(client))).Take(VolumeOpener.MostClients),
+                .. distinct.Concat(clients.Where(client => !distinct.Contains(client))).Take(VolumeOpener.MostClients),
             ];
             return new VolumeOpener(
                 _gateway.Name,
@@ -70,7 +72,7 @@ public sealed class VolumeRegistration
                 Volume.Info.Snapshot?.Id ?? 0,
                 _since,
                 _writes,
-                _clients.Count,
+                clients.Count,
                 [.. listed.Select(client => client.Address)]
             )
             {
@@ -129,6 +131,17 @@ public sealed class VolumeRegistration
         _clients.Remove(client);
         _lastKind = client.Kind;
         Change();
+    }
+
+    /// <summary>Has the header name the machines that use a share, in place of the gateway's own server.</summary>
+    /// <param name="machines">Their addresses or names, each once.</param>
+    public void SetMachines(IReadOnlyList<string> machines)
+    {
+        if (!machines.SequenceEqual(_machines.Select(machine => machine.Address)))
+        {
+            _machines = [.. machines.Select(machine => new VolumeClient(machine, []))];
+            Change();
+        }
     }
 
     /// <summary>How many of its clients are not connected, and are to come back; the header says so soon

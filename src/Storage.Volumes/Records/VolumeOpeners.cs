@@ -38,13 +38,14 @@ public sealed class VolumeOpeners
     public IReadOnlyList<VolumeOpener> All { get; }
 
     /// <summary>Guests on different machines, or behind different gateways, may write to the volume by turns. The
-    /// hosts of a target count as one guest, since a target is meant for several hosts and gateways at once.</summary>
+    /// hosts of a target and the machines of a share count as one guest, since both are meant for several.</summary>
     public bool HaveSeveralWriters =>
         All.Where(opener => opener.Writes)
             .SelectMany(opener =>
                 opener.Clients.Select(
                     (client, i) =>
-                        opener.ClientNames.ElementAtOrDefault(i)?.Any(HostNames.IsOfHost) == true
+                        opener.Kinds == ClientKinds.Share
+                        || opener.ClientNames.ElementAtOrDefault(i)?.Any(HostNames.IsOfHost) == true
                             ? default
                             : (opener.Gateway, VolumeOpener.HostOf(client))
                 )

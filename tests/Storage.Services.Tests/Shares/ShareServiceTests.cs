@@ -145,6 +145,35 @@ public sealed class ShareServiceTests
         });
 
     [Fact]
+    public void ARuleSaysWhoItsUsersAreAndIsRefusedIfThatMakesNoSense() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync(Team);
+            await FailsAsync(ErrorCode.Invalid, AdmitAsync(new() { AllSquash = true, NoRootSquash = true }));
+            await FailsAsync(ErrorCode.Invalid, AdmitAsync(new() { Anongid = uint.MaxValue }));
+            Assert.Equal(
+                "10.0.0.7/32 (all users as 0:65534)",
+                await AdmitAsync(new() { AllSquash = true, Anonuid = 0 })
+            );
+            Assert.Equal(
+                "10.0.0.7/32 (anonymous as 65534:7, groups looked up)",
+                await AdmitAsync(new() { Anongid = 7, ManageGids = true })
+            );
+
+            async Task<string> AdmitAsync(ShareAccess rule)
+            {
+                rule.Network = "10.0.0.7";
+                return ShareMessages.AdmittedTo(
+                    await Services.ShareAccess.AllowAsync(
+                        new() { Volume = Team, Rules = { rule } },
+                        Caller.Self,
+                        default
+                    )
+                );
+            }
+        });
+
+    [Fact]
     public void ACloneIsListedAndIsServedOnlyOnceSomebodyIsAdmitted() =>
         _world.Run(async () =>
         {

@@ -16,8 +16,9 @@ public sealed class ShareSimulationTests
         SimulationResult[] results = [.. Enumerable.Range(1, 8).Select(Run)];
 
         Assert.All(results, result => Assert.True(result.Failure is null, $"seed {result.Seed}: {result.Failure}"));
-        Assert.All(["share.relayed", "share.lock_expired", "share.snapshot_checked", "volume.owner_fenced"], path =>
-            Assert.Contains(results, result => result.Coverage.ContainsKey(path))
+        Assert.All(
+            ["share.relayed", "share.lock_expired", "share.evicted", "share.snapshot_checked", "volume.owner_fenced"],
+            path => Assert.Contains(results, result => result.Coverage.ContainsKey(path))
         );
         Assert.Equal(results[0].TraceHash, Run(1).TraceHash);
     }

@@ -68,6 +68,9 @@ internal sealed class ShareWorld
     /// <summary>The lease of the servers that start from now on.</summary>
     public TimeSpan NextLease { get; set; } = Lease;
 
+    /// <summary>Names a user's groups to all gateways.</summary>
+    public Func<uint, Task<uint[]>> NameService { get; set; } = _ => Task.FromResult<uint[]>([]);
+
     /// <summary>Hears of each call that a client sends.</summary>
     public Action<byte[]>? Sent { get; set; }
 

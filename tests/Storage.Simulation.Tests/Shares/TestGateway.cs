@@ -50,7 +50,8 @@ internal sealed class TestGateway : IShareClient
         Problems = new ShareProblems(store.Time, Warnings.Add);
         _context = new ShareContext(Core, new PageCache(), world.Memory, Problems, () => world.NextLease)
         {
-            Log = Log.Add,
+            Log = text => (text.Contains("mounted it", StringComparison.Ordinal) ? Mounts : Log).Add(text),
+            LookUpGroups = user => world.NameService(user),
         };
         world.Gateways.Add(this);
     }
@@ -64,6 +65,12 @@ internal sealed class TestGateway : IShareClient
     public List<string> VolumeWarnings { get; } = [];
 
     public List<string> Log { get; } = [];
+
+    /// <summary>The lines of its log that tell of mounts and unmounts. <see cref="Log"/> has the others.</summary>
+    public List<string> Mounts { get; } = [];
+
+    /// <summary>It is one client of its share's host, whatever connections it has to the server.</summary>
+    public ShareGrant Grant { get; } = ShareWorld.Trusted with { Host = "tests" };
 
     /// <summary>The holder to which it was last told to relay.</summary>
     public string? RelayedTo { get; private set; }
@@ -239,6 +246,8 @@ internal sealed class TestLink : IShareLink, IShareClient
     public bool IsOpen => !_closed.Task.IsCompleted && _onward?.IsOpen != false;
 
     public bool IsRelayed => _grant.Hops > 0;
+
+    public ShareGrant Grant => ShareGrant.Of(_grant);
 
     public async ValueTask CallAsync(BufferSegment call, XdrWriter reply)
     {

@@ -76,6 +76,12 @@ internal sealed class Nfs4Service : CompoundRunner
 
     protected override async ValueTask<NfsStatus> RunAsync(Compound compound, int index, Code code)
     {
+        // No operation on a file runs without a SEQUENCE before it. One that stands alone only renews the lease.
+        if (compound.Call.LacksGroups && code == Code.Sequence && compound.Operations > 1)
+        {
+            return NfsStatus.Delay;
+        }
+
         Row? row = Table.GetValueOrDefault(code);
         NfsStatus status = JudgePlace(compound, index, code, row?.Needs ?? Needs.Session);
         bool mayChange = code == Code.Open || (row is not null && row.Needs.HasFlag(Needs.Change));

@@ -99,7 +99,7 @@ internal sealed class SessionOperations(ClientKeeper state, Func<Compound, Value
         );
 
         // Only a reply that is kept could be taken for that of another request.
-        CallDigest digest = isCached ? CallDigest.Of(compound.Caller, from) : default;
+        CallDigest digest = isCached ? CallDigest.Of(compound.Call.Claimed, from) : default;
         compound.Key = digest.ToKey(number, ((ulong)sequence << 32) | (index << 8));
         if (session is null && isCached && await hasRunBefore(compound))
         {
@@ -126,6 +126,8 @@ internal sealed class SessionOperations(ClientKeeper state, Func<Compound, Value
         {
             return status;
         }
+
+        session!.Client.MinorVersion = compound.MinorVersion;
 
         // A client repeats a request on a new connection while the first try still runs, and gets that one's reply.
         SessionSlot slot = session!.Slots[index] ??= new SessionSlot();

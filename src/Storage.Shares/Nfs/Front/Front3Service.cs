@@ -55,6 +55,9 @@ internal sealed class Front3Service(NfsFront front)
                 }
 
                 break;
+            case MountService.Unmount:
+                await MountAsync(call, client); // it has no results, and cannot fail
+                break;
             case MountService.Dump:
                 call.Reply.Write(false);
                 break;

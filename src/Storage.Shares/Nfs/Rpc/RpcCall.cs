@@ -1,4 +1,6 @@
 using System.Buffers.Binary;
+using System.Net;
+using Storage.Cluster;
 using Storage.Files;
 using Storage.Gateway;
 
@@ -14,12 +16,32 @@ public sealed record ShareGrant(string Host, bool IsReadOnly, bool AllowsRoot)
     /// that end of each handle; null otherwise.</summary>
     public Guid? BehindFront { get; init; }
 
+    /// <summary>It may use the <see cref="OperatorCalls"/>, and does not count as a client.</summary>
+    public bool IsOfOperator { get; init; }
+
+    /// <summary>Who its users are in the share.</summary>
+    public ShareUsers Users { get; init; } = ShareUsers.Usual;
+
     /// <summary>What a connection may do that was admitted with a request.</summary>
     public static ShareGrant Of(RelayRequest request) =>
         new(request.Host, request.IsReadOnly, request.AllowsRoot)
         {
             BehindFront = request.IsOfFront ? request.Share : null,
+            IsOfOperator = request.IsOfOperator,
+            Users = request.Users,
         };
+
+    /// <summary>A <see cref="Host"/> for people. On loopback, a number of its gateway follows the address.</summary>
+    internal static string MachineOf(string host) =>
+        host.Split(" at ") is [var address, _] && IPAddress.TryParse(address, out _) ? address : host;
+
+    /// <summary>Who a user is in the share.</summary>
+    /// <param name="claimed">As the call says; <see cref="FileCaller.Nobody"/> itself if it has no credentials.</param>
+    internal FileCaller CallerOf(FileCaller claimed) =>
+        Users.SquashesAll || ReferenceEquals(claimed, FileCaller.Nobody)
+            ? new(Users.AnonymousUser, Users.AnonymousGroup, [])
+        : AllowsRoot ? claimed
+        : claimed.WithoutRoot(Users.AnonymousUser, Users.AnonymousGroup);
 }
 
 /// <summary>What a server knows of one connection.</summary>
@@ -35,6 +57,9 @@ public class NfsConnection
 
     internal ulong HostHash { get; }
 
+    /// <summary>Its machine at a share's server; null for an operator.</summary>
+    internal MachineTable.Machine? Machine { get; set; }
+
     /// <summary>The number of its last change by NFS 3, or of the server's last one before it began.</summary>
     internal long LastChange { get; set; }
 
@@ -46,7 +71,7 @@ public class NfsConnection
 /// <param name="Id">The number by which the client finds the answer.</param>
 /// <param name="Procedure">What is called.</param>
 /// <param name="Connection">The connection that has brought it.</param>
-/// <param name="Caller">The user, with root squashed if the grant asks for that.</param>
+/// <param name="Caller">Who the user is in the share, by the grant.</param>
 /// <param name="Arguments">Stands at the arguments.</param>
 /// <param name="Reply">Takes the results.</param>
 internal sealed record RpcCall(
@@ -59,6 +84,13 @@ internal sealed record RpcCall(
 )
 {
     public ShareGrant Grant => Connection.Grant;
+
+    /// <summary>The user as the call names it. That stays the same for a repetition, while rules and groups may
+    /// change.</summary>
+    public FileCaller Claimed { get; init; } = Caller;
+
+    /// <summary>The user's groups had to be looked up, and are not known. The call must touch no file.</summary>
+    public bool LacksGroups { get; init; }
 
     /// <summary>The most bytes of its reply, for which its connection has set memory aside.</summary>
     public int ReplyBudget { get; } = RpcLimits.ReplyBudgetOf(Arguments.Bytes.Span);
@@ -88,7 +120,15 @@ public static class RpcLimits
         const int StateIdBytes = 16;
         int at = After(call, After(call, CredentialAt + 4) + 4);
         uint wanted = 0;
-        if (WordAt(call, 12) == NfsProgram && WordAt(call, 16) == 3 && WordAt(call, 20) == (uint)Nfs3Procedure.Read)
+        if (WordAt(call, 12) == OperatorCalls.Program)
+        {
+            wanted = FileLimits.LongestTransfer;
+        }
+        else if (
+            WordAt(call, 12) == NfsProgram
+            && WordAt(call, 16) == 3
+            && WordAt(call, 20) == (uint)Nfs3Procedure.Read
+        )
         {
             wanted = WordAt(call, After(call, at) + sizeof(ulong));
         }

@@ -67,14 +67,10 @@ internal static class RpcExchange
 
         XdrMark status = reply.Write(0).Write(0).Write(0).Mark; // accepted, and an empty verifier
         reply.Write((int)RpcAcceptance.Success);
-        var call = new RpcCall(
-            id,
-            procedure,
-            connection,
-            connection.Grant.AllowsRoot ? caller : caller.WithoutRoot(),
-            arguments,
-            reply
-        );
+        var call = new RpcCall(id, procedure, connection, connection.Grant.CallerOf(caller), arguments, reply)
+        {
+            Claimed = caller,
+        };
         try
         {
             if (await programs.DispatchAsync(program, version, call) is not RpcAcceptance.Success and var refusal)

@@ -3,21 +3,29 @@ using Storage.Files;
 
 namespace Storage.Nfs;
 
-/// <summary>The protocol MOUNT 3 (RFC 1813, appendix I), by which clients of NFS 3 get their first handle. It keeps no
-/// list of them.</summary>
+/// <summary>The protocol MOUNT 3 (RFC 1813, appendix I), by which clients of NFS 3 get their first handle.
+/// </summary>
 internal static class MountService
 {
     public const uint Mount = 1;
     public const uint Dump = 2;
+    public const uint Unmount = 3;
+    public const uint UnmountAll = 4;
     public const uint Export = 5;
     public const uint LastProcedure = Export;
     public const int LongestPath = 1024;
 
-    public static async ValueTask RunAsync(ExportedFiles files, RpcCall call)
+    public static async ValueTask RunAsync(ExportedFiles files, MachineTable machines, RpcCall call)
     {
         byte[] name = Encoding.UTF8.GetBytes(files.Name);
         switch (call.Procedure)
         {
+            case Mount when call.LacksGroups:
+                call.Reply.Write((int)NfsStatus.Io);
+                break;
+            case Unmount or UnmountAll:
+                machines.HearNfs3(call.Connection, isMounted: false);
+                break;
             case Mount:
                 FileResult<HandledFile> found = await FindAsync(
                     files,
@@ -28,6 +36,7 @@ internal static class MountService
                 call.Reply.Write((int)found.Error);
                 if (found.IsOk)
                 {
+                    machines.HearNfs3(call.Connection, isMounted: true);
                     found.Value.Handle.Write(call.Reply, files.Incarnation, call.Grant);
                     call.Reply.Write(1).Write(1); // one flavor, AUTH_SYS
                 }

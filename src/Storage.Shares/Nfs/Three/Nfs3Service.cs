@@ -33,12 +33,21 @@ internal sealed class Nfs3Service(ExportedFiles files, RecentChanges recent)
     private readonly Nfs3Changes _changes = new(files);
     private readonly Action<RpcCall, ulong> _repeat = (call, file) => Repeat(call, file, files.Incarnation);
 
-    public ValueTask RunAsync(RpcCall call) =>
-        (Nfs3Procedure)call.Procedure
-            is Nfs3Procedure.SetAttributes
-                or (>= Nfs3Procedure.Write and <= Nfs3Procedure.Link)
+    public ValueTask RunAsync(RpcCall call)
+    {
+        if (call.LacksGroups)
+        {
+            Refuse(call, NfsStatus.Delay);
+            return ValueTask.CompletedTask;
+        }
+
+        return
+            (Nfs3Procedure)call.Procedure
+                is Nfs3Procedure.SetAttributes
+                    or (>= Nfs3Procedure.Write and <= Nfs3Procedure.Link)
             ? recent.RunOnceAsync(call, AnswerAsync, _repeat)
             : AnswerAsync(call);
+    }
 
     /// <summary>Writes the results of a call that has failed.</summary>
     public static void Refuse(RpcCall call, NfsStatus status) =>

@@ -31,7 +31,7 @@ internal sealed class RecentChanges(StateAccount account, CallReceipts receipts)
     public async ValueTask RunOnceAsync(RpcCall call, Func<RpcCall, ValueTask> change, Action<RpcCall, ulong> repeat)
     {
         NfsConnection connection = call.Connection;
-        var digest = CallDigest.Of(call.Caller, call.Arguments);
+        var digest = CallDigest.Of(call.Claimed, call.Arguments);
         CallKey id = digest.ToKey(connection.HostHash, ((ulong)call.Id << 32) | call.Procedure);
         if (_replies.TryGetValue(id, out Task<byte[]>? first))
         {

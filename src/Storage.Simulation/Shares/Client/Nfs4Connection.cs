@@ -93,6 +93,11 @@ public sealed class Nfs4Connection(NfsTransport transport, TimeProvider time, st
                 .Write(isCached);
             build(request);
         });
+        if (reply.Status == NfsStatus.Delay && (NfsStatus)(uint)reply.Results.Peek().ReadUInt64() != NfsStatus.Ok)
+        {
+            session.Sequences[slot]--; // the SEQUENCE itself was put off, so its number is not used up
+        }
+
         session.IsLost |= reply.Status == NfsStatus.BadSession;
         reply.IsOfLostSession = session.IsLost;
         session.Free.Push(slot);

@@ -15,6 +15,9 @@ internal sealed class ClientTable(Random random, int mostClients)
     private readonly Dictionary<(string Name, bool IsConfirmed), Nfs4Client> _byName = [];
     private long _arrivals;
 
+    /// <summary>A name has got its first confirmed client, or has lost its last one.</summary>
+    public event Action<Nfs4Client>? CameOrWent;
+
     public int Count => _byId.Count;
 
     public bool IsFull => Count >= mostClients;
@@ -70,6 +73,7 @@ internal sealed class ClientTable(Random random, int mostClients)
             Introduction = new IntroducedClient(DrawNumber()),
         };
         _byId.Add(client.Id, client);
+        TellOf(client);
         return client;
     }
 
@@ -81,6 +85,7 @@ internal sealed class ClientTable(Random random, int mostClients)
         _byName.Remove((client.Name, false));
         client.IsConfirmed = true;
         _byName[(client.Name, true)] = client;
+        TellOf(client);
     }
 
     /// <summary>Ends a client's sessions. Its opens and locks stay until the caller frees them.</summary>
@@ -93,7 +98,21 @@ internal sealed class ClientTable(Random random, int mostClients)
         {
             _byName.Remove((client.Name, client.IsConfirmed));
         }
+
+        TellOf(client);
     }
 
     public ulong DrawNumber() => (ulong)random.NextInt64(1, long.MaxValue);
+
+    private void TellOf(Nfs4Client client)
+    {
+        if (
+            CameOrWent is not null
+            && client.IsConfirmed
+            && !Named(client.Name).Any(one => one != client && one.IsConfirmed)
+        )
+        {
+            CameOrWent(client);
+        }
+    }
 }

@@ -58,6 +58,12 @@ internal sealed class Nfs4Client(ulong id, ClientOwner owner, uint user, string 
     /// <summary>No request of it is carried out any more.</summary>
     public bool IsGone { get; set; }
 
+    /// <summary>An operator has ended it.</summary>
+    public bool IsEvicted { get; set; }
+
+    /// <summary>That of its last request; 0 before the first.</summary>
+    public int MinorVersion { get; set; }
+
     /// <summary>It has said that it has nothing more to reclaim, and so may ask for new state.</summary>
     public bool HasReclaimed { get; set; }
 
@@ -99,9 +105,8 @@ internal sealed class Nfs4Client(ulong id, ClientOwner owner, uint user, string 
     public static ulong HashOf(string host) =>
         BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(host)));
 
-    /// <summary>Names it for people. On loopback, a number of its gateway follows the address in
-    /// <see cref="Host"/>.</summary>
-    public override string ToString() => $"client '{owner.Label}' at {host.Split(' ')[0]}";
+    /// <summary>Names it for people.</summary>
+    public override string ToString() => $"client '{owner.Label}' at {ShareGrant.MachineOf(host)}";
 
     /// <summary>It has been heard.</summary>
     public void Renew(NfsConnection connection) =>
