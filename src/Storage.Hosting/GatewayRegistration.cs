@@ -75,7 +75,10 @@ public sealed class GatewayRegistration : IAsyncDisposable
             );
         }
 
-        await (_check?.DisposeAsync() ?? default).ConfigureAwait(false);
+        if (_check is not null)
+        {
+            await _check.DisposeAsync().ConfigureAwait(false);
+        }
     }
 
     // Only a gateway that listens at all addresses can serve one that comes and goes.

@@ -134,7 +134,7 @@ internal sealed class ShareKeeper
 #pragma warning disable CA1849 // CancelAsync would leave the loop
         _ending.Cancel();
 #pragma warning restore CA1849
-        await Task.WhenAll(_server.CloseAsync(patience), _portmap.CloseAsync());
+        await Task.WhenAll(_server.CloseAsync(patience), _portmap.DisposeAsync().AsTask());
         _guards.Values.ToList().ForEach(guard => guard.Dispose());
     }
 

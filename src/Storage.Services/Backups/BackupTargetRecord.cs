@@ -206,6 +206,7 @@ internal sealed record BackupTargetRecord(
     /// <param name="policy">Time limits and attempts.</param>
     /// <param name="notice">Hears why requests are being repeated; or null.</param>
     /// <param name="hidesStore">Errors name the target, and neither its store nor its bucket.</param>
+    /// <param name="retrying">Hears why a request keeps failing, and null once the store answers; or null.</param>
     public S3Bucket Open(
         RetryPolicy policy,
         Action<string>? notice,

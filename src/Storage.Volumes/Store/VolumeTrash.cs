@@ -264,9 +264,7 @@ public sealed class VolumeTrash(VolumeStore store)
         var round = new VolumeRound(failed);
         using var pools = new PoolRound(store, PoolRound.ChorePatience);
         VolumeTrash trash = pool is null ? pools.Store.Trash : this;
-        foreach (
-            string name in pool is null ? map.Pools.Where(VolumeName.IsListed).Select(one => one.Name) : [pool]
-        )
+        foreach (string name in pool is null ? map.Pools.Where(VolumeName.IsListed).Select(one => one.Name) : [pool])
         {
             await round.TryAsync($"the trash of pool {name} was not emptied", () => PurgePoolAsync(name));
         }

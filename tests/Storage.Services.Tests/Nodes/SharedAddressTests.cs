@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Sockets;
 using Storage.Cluster;
@@ -9,6 +10,7 @@ using Xunit;
 namespace Storage.Nodes.Tests;
 
 /// <summary>The check that keepalived is given, run by a shell against what a gateway answers.</summary>
+[SuppressMessage("Design", "CA1001", Justification = "xunit disposes of it through IAsyncLifetime.")]
 public sealed class SharedAddressTests : IAsyncLifetime
 {
     private const string Shared = "10.0.0.100";

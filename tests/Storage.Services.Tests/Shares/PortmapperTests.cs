@@ -178,7 +178,7 @@ public sealed class PortmapperTests : IDisposable
         Task serving = ServeAsync();
         Assert.Equal(hasOtherServer ? PortmapState.Failed : PortmapState.Rpcbind, await FollowAsync(keeper, 2049));
         Assert.Equal(hasOtherServer ? others : [(Nfs, 3), (Nfs, 4), (Mount, 3)], table.Order());
-        await keeper.CloseAsync();
+        await keeper.DisposeAsync();
         Assert.Equal(others, table);
         await _patience.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => serving);

@@ -19,7 +19,7 @@ internal sealed class PortmapKeeper(
     TimeProvider time,
     Action<string> warn,
     Action<string> warnOfClient
-)
+) : IAsyncDisposable
 {
     /// <summary>How often it tries again. An rpcbind that has restarted may have forgotten the entries.</summary>
     public static readonly TimeSpan BetweenTries = TimeSpan.FromSeconds(10);
@@ -65,7 +65,7 @@ internal sealed class PortmapKeeper(
             .Add(_state == PortmapState.Rpcbind ? 1 : 0, ("state", "rpcbind"))
             .Add(_state == PortmapState.Failed ? 1 : 0, ("state", "failed"));
 
-    public async Task CloseAsync()
+    public async ValueTask DisposeAsync()
     {
         await _step;
         await (_step = Task.Run(() => StepAsync(null, isNew: true)));
@@ -128,7 +128,11 @@ internal sealed class PortmapKeeper(
 
     private async Task WithdrawAsync()
     {
-        await (_own?.DisposeAsync() ?? ValueTask.CompletedTask);
+        if (_own is not null)
+        {
+            await _own.DisposeAsync();
+        }
+
         try
         {
             await (_entries?.RemoveAsync() ?? Task.CompletedTask);
