@@ -40,6 +40,10 @@ public sealed class CommonPortTests
                 Assert.Equal(NfsStatus.NoEntry, await RefusalAsync(() => NamesAsync(Beside(team, hidden))));
             }
 
+            using Nfs4Reply extended = await root.Connection.RunAsync(request =>
+                request.Put(null).Add(Nfs4Operation.ListExtended).WriteHyper(0).Write(4096)
+            );
+            Assert.Equal([.. new byte[15], 1], extended.Skip(Nfs4Operation.ListExtended).Rest.Span.ToArray());
             Assert.Equal(NfsStatus.ReadOnly, await RefusalAsync(() => root.OpenAsync(null, "payroll")));
             Assert.Equal(["10.0.0.1: no rule of share fast/secret admits it"], _world.Gateway.Log);
             await Assert.ThrowsAsync<IOException>(

@@ -37,6 +37,14 @@ internal sealed class FolderOperations(NfsFront front)
         return NfsStatus.Ok;
     }
 
+    /// <summary>A folder has no extended attributes, but <c>ls -l</c> asks for them.</summary>
+    public static NfsStatus ListExtended(Compound compound)
+    {
+        compound.Arguments.ReadFixed(12);
+        compound.Reply.WriteHyper(0).Write(0).Write(true);
+        return NfsStatus.Ok;
+    }
+
     /// <summary>Enters a folder, or says which share a name stands for.</summary>
     public async ValueTask<(NfsStatus Status, Guid? Share)> LookUpAsync(Compound compound)
     {

@@ -1,3 +1,4 @@
+using Storage.Files;
 using Code = Storage.Nfs.Nfs4Operation;
 
 namespace Storage.Nfs;
@@ -35,11 +36,14 @@ internal sealed class Front4Service : CompoundRunner
                 [Code.GetAttributes] = new(Needs.Handle, folders.GetAttributes),
                 [Code.ReadDirectory] = new(Needs.Handle, folders.ListAsync),
                 [Code.Open] = new(Needs.Handle, folders.OpenAsync),
+                [Code.ListExtended] = new(Needs.Handle, FolderOperations.ListExtended),
+                [Code.GetExtended] = new(Needs.Handle, _ => (NfsStatus)FileError.NoAttribute),
                 [Code.TestStateId] = new(Needs.Session, TestStatesAsync),
                 [Code.FreeStateId] = new(Needs.Session, FreeStateAsync),
             }
         );
-        foreach (Code code in (Code[])[Code.SetAttributes, Code.Create, Code.Link, Code.Remove, Code.Rename])
+        Code[] changes = [Code.SetAttributes, Code.Create, Code.Link, Code.Remove, Code.Rename];
+        foreach (Code code in changes.Concat([Code.SetExtended, Code.RemoveExtended]))
         {
             Table[code] = new(Needs.Handle, _ => NfsStatus.ReadOnly);
         }
