@@ -76,7 +76,7 @@ public static partial class HealthCodes
         s_space.Warning(
             "SHARE_NEARFULL",
             "The files of a share take 90 % of it or more. When it is full, its clients' writes fail with `ENOSPC`.",
-            "Remove files, or make the share larger with `storage share resize`, which works while it is mounted."
+            "Remove files, or make the share larger with `storage share resize SHARE SIZE`. It may stay mounted."
         );
 
     public static HealthCode PoolFull { get; } =

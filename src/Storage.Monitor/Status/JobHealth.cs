@@ -99,7 +99,7 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
                     FullShares.Select(line => line.Split([' ', ':']) is ["share", var name, ..] ? name : "others")
                 ),
             [.. FullShares],
-            "remove files, or make the share larger with 'storage share resize'; 'storage share ls' shows the fill"
+            "remove files, or make the share larger with 'storage share resize SHARE SIZE'"
         );
         HealthReport.Add(
             findings,
