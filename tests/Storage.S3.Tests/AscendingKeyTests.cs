@@ -57,6 +57,18 @@ public sealed class AscendingKeyTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task TheShardsOfACutRangeAreOpenAgainWithoutAWriter()
+    {
+        BucketRecord bucket = await FillAsync(Keys(0, 3 * Capacity));
+
+        Assert.NotNull(bucket.Settings.CutRanges);
+        foreach (string shard in bucket.Layout.AllShards)
+        {
+            Assert.Equal(bucket.Settings.StateOf(shard), await new BucketShards(_index).StateOfAsync(shard, default));
+        }
+    }
+
+    [Fact]
     public async Task KeysInRandomOrderAreNeverCut()
     {
         _options = _options with { MostShardEntries = 200 };

@@ -248,8 +248,30 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             .Sum(await new UsageCounter(pool).ReadCountersAsync(attempt.Old, cancellation))
             .Objects;
 
-        // The next writer opens each old shard again, as it does after any change of the bucket's record.
-        return await CommitAsync(bucket, attempt, now => WithCut(now, behind, entries), _ => default, cancellation);
+        BucketRecord cut = bucket;
+        if (!await CommitAsync(bucket, attempt, now => cut = WithCut(now, behind, entries), _ => default, cancellation))
+        {
+            return false;
+        }
+
+        // A writer would open the old shards again, but keys that ascend bring none, and readers of a shard that is not
+        // open ask for the bucket's record each time.
+        byte[] moving = BucketShards.Moving(attempt.Next);
+        await Task.WhenAll(
+            attempt.Old.Select(shard =>
+                TurnAsync(
+                    shard,
+                    new ObjectOperation().AddAttribute(
+                        OperationCode.CompareAttribute,
+                        BucketShards.StateAttribute,
+                        moving
+                    ),
+                    cut.Settings.StateOf(shard),
+                    cancellation
+                )
+            )
+        );
+        return true;
 
         async ValueTask FollowAsync() =>
             largest = KeySample.LargestOf(
