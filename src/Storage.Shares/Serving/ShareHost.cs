@@ -304,7 +304,8 @@ public sealed class ShareHost(ShareContext context, Guid uuid)
 
     private void Route(IShareClient client)
     {
-        if (Tenure is not null)
+        // A server that is ending would close the connection, and a mount does not try again.
+        if (Tenure is { IsEnding: false })
         {
             client.Serve(Tenure);
         }

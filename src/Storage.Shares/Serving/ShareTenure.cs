@@ -75,6 +75,9 @@ public sealed class ShareTenure : INfsHost, ICallServer, IDisposable
 
     string ICallServer.Name => $"{Info.Name}";
 
+    /// <summary>It takes no new calls.</summary>
+    internal bool IsEnding => _isEnding;
+
     /// <summary>It has work although no client may be connected.</summary>
     internal bool IsBusy => _server.Clients > 0 || _server.IsInGrace || _files.IsReclaiming;
 

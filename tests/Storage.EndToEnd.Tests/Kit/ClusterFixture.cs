@@ -14,7 +14,7 @@ namespace Storage.EndToEnd.Tests.Kit;
 public sealed class ClusterFixture : IAsyncLifetime
 {
     private static readonly TimeSpan s_healthPatience = TimeSpan.FromSeconds(90);
-    private static readonly TcpListener s_claim = PortBlock.Claim();
+    private static readonly UdpClient s_claim = PortBlock.Claim();
 
     public string Root => Checkout.Root;
 
@@ -22,7 +22,7 @@ public sealed class ClusterFixture : IAsyncLifetime
 
     public string Data => Path.Combine(Folder, "cluster");
 
-    /// <summary>The first of 99 ports that no other run of these tests takes.</summary>
+    /// <summary>The first of 100 ports that no other run of these tests takes.</summary>
     public int PortBase => PortBlock.FirstOf(s_claim);
 
     /// <summary>For waits. A command would start a process, and take the cores from the daemons.</summary>

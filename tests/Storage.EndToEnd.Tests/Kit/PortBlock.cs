@@ -11,9 +11,9 @@ internal static class PortBlock
 
     /// <summary>Claims a block among the 1000 ports from <c>PORT_BASE</c>, which are a soak's own. Without that
     /// variable the block lies above the ports of the released data, and below those of outgoing connections.</summary>
-    /// <returns>The listener on the last port. The claim ends with it.</returns>
+    /// <returns>A UDP socket on the last port, which leaves TCP to the cluster. The claim ends with it.</returns>
     /// <exception cref="SocketException">All blocks are claimed.</exception>
-    public static TcpListener Claim()
+    public static UdpClient Claim()
     {
         (int first, int blocks) = Environment.GetEnvironmentVariable("PORT_BASE") is { Length: > 0 } given
             ? (int.Parse(given, CultureInfo.InvariantCulture), 10)
@@ -21,10 +21,10 @@ internal static class PortBlock
         for (int tried = 0; ; tried++)
         {
             int block = (Environment.ProcessId + tried) % blocks;
-            var claim = new TcpListener(IPAddress.Loopback, first + (block * Length) + Length - 1);
+            var claim = new UdpClient(AddressFamily.InterNetwork);
             try
             {
-                claim.Start();
+                claim.Client.Bind(new IPEndPoint(IPAddress.Loopback, first + (block * Length) + Length - 1));
                 return claim;
             }
             catch (SocketException) when (tried < blocks)
@@ -35,5 +35,5 @@ internal static class PortBlock
     }
 
     /// <summary>The first port of a claimed block.</summary>
-    public static int FirstOf(TcpListener claim) => ((IPEndPoint)claim.LocalEndpoint).Port + 1 - Length;
+    public static int FirstOf(UdpClient claim) => ((IPEndPoint)claim.Client.LocalEndPoint!).Port + 1 - Length;
 }

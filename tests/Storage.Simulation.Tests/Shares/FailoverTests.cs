@@ -332,6 +332,23 @@ public sealed class FailoverTests
         });
 
     [Fact]
+    public void AConnectionThatComesWhileAnIdleShareIsClosedWaitsForItsNextServer() =>
+        _world.Run(async () =>
+        {
+            ShareTenure idle = (await _world.Gateway.ConnectAsync())!;
+            var checkpoint = new TaskCompletionSource();
+            _world.Gateway.DataDelay = checkpoint.Task;
+            _world.Gateway.Close();
+            await _world.WaitAsync(TimeSpan.FromSeconds(4));
+            Assert.True(idle.IsEnding && _world.Gateway.IsOpen);
+
+            Task<ShareTenure?> next = _world.Gateway.ConnectAsync();
+            checkpoint.SetResult();
+
+            Assert.False((await next)!.IsEnding);
+        });
+
+    [Fact]
     public void AShareWithoutClientsIsClosedOnceTheirLeasesHaveEnded() =>
         _world.Run(async () =>
         {

@@ -13,7 +13,7 @@ public sealed class FuzzedCluster : IAsyncLifetime
 {
     private readonly string _root = Checkout.Root;
     private readonly string _data = Directory.CreateTempSubdirectory("storage-fuzz-").FullName;
-    private readonly TcpListener _sink = PortBlock.Claim();
+    private readonly UdpClient _sink = PortBlock.Claim();
     private Bystander? _bystander;
     private bool _hasFindings;
 
