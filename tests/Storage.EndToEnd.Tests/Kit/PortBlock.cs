@@ -4,7 +4,7 @@ using System.Net.Sockets;
 
 namespace Storage.EndToEnd.Tests.Kit;
 
-/// <summary>Keeps the clusters of tests apart: who listens on the last of a hundred ports has them all.</summary>
+/// <summary>Keeps the clusters of tests apart: who holds the last of a hundred ports has them all.</summary>
 internal static class PortBlock
 {
     private const int Length = 100;

@@ -13,7 +13,8 @@ public sealed class FuzzedCluster : IAsyncLifetime
 {
     private readonly string _root = Checkout.Root;
     private readonly string _data = Directory.CreateTempSubdirectory("storage-fuzz-").FullName;
-    private readonly UdpClient _sink = PortBlock.Claim();
+    private readonly UdpClient _claim = PortBlock.Claim();
+    private readonly TcpListener _sink = new(IPAddress.Loopback, 0);
     private Bystander? _bystander;
     private bool _hasFindings;
 
@@ -29,9 +30,10 @@ public sealed class FuzzedCluster : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
+        _sink.Start();
         _ = HangUpAsync();
         (await Tool.BuildAsync(Path.Combine(_root, "cluster/build"))).Expect();
-        string[] making = ["--data", _data, "--port-base", $"{PortBlock.FirstOf(_sink)}", "--osd-size", "1GiB"];
+        string[] making = ["--data", _data, "--port-base", $"{PortBlock.FirstOf(_claim)}", "--osd-size", "1GiB"];
         (await Tool.RunAsync(Path.Combine(_root, "cluster/up"), making)).Expect();
         Endpoints = await JsonAsync("endpoints");
         Daemons = [.. (await JsonAsync("daemons")).AsArray().Select(entry => new WatchedDaemon(entry!))];
@@ -47,6 +49,7 @@ public sealed class FuzzedCluster : IAsyncLifetime
         _bystander?.Dispose();
         await Tool.RunAsync(Path.Combine(_root, "cluster/down"), "--data", _data);
         _sink.Dispose();
+        _claim.Dispose();
         foreach (FileSystemInfo entry in new DirectoryInfo(_data).GetDirectories().Where(one => one.Name != "log"))
         {
             Directory.Delete(entry.FullName, recursive: true);
