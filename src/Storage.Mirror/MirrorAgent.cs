@@ -35,6 +35,7 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
     private readonly long _began = site.Time.GetTimestamp();
     private SortedDictionary<string, MirrorRecord> _mirrors = [];
     private SortedDictionary<string, MirrorPeer> _peers = [];
+    private (string Name, string Problem)[] _stranded = [];
     private bool _hasRecords;
 
     private enum Work
@@ -53,12 +54,15 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
             site.Time.GetUtcNow()
         ));
 
-    /// <summary>What has failed more than once in a row, by mirror, peer or pool.</summary>
+    /// <summary>What has failed more than once in a row, by mirror, peer or pool, and the removed peers that single
+    /// mirrors still go to.</summary>
     public IEnumerable<(string Name, string Problem)> Problems =>
-        from name in _jobs.Keys
-        let failures = _chores.FailuresOf(name)
-        where failures.Count > 1
-        select (name, failures.Reason);
+        (
+            from name in _jobs.Keys
+            let failures = _chores.FailuresOf(name)
+            where failures.Count > 1
+            select (name, failures.Reason)
+        ).Concat(_stranded);
 
     /// <summary>What is left out of each pool of which something is wished, as of the last look at it. Each verdict
     /// is <see cref="MirrorStanding.Excused"/>, or else nobody has asked for it.</summary>
@@ -152,10 +156,12 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
 
     private async Task LookAsync(CancellationToken cancellation)
     {
-        (_peers, _mirrors) = (await site.Peers.ListAsync(cancellation), await site.Mirrors.ListAsync(cancellation));
+        // In this order, a new mirror is never seen without its new peer.
+        (_mirrors, _peers) = (await site.Mirrors.ListAsync(cancellation), await site.Peers.ListAsync(cancellation));
         _hasRecords = true;
         var wishes = new PoolWishes(site, cancellation);
         SortedDictionary<string, PoolWish> wished = await wishes.ListAsync();
+        _stranded = [.. MirrorCoverage.FindStranded(_mirrors.Values, _peers.Keys, wished.Keys)];
         TimeSpan began = Now;
         foreach (Guid gone in _heard.Keys.Where(fsid => !_peers.ContainsKey(fsid.ToString())).ToArray())
         {

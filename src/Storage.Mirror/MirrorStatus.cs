@@ -14,6 +14,9 @@ public sealed record MirrorStatus(MirrorRecord Own, SiteState? Site, DateTimeOff
     /// <summary>Both sites have been written to, and an operator has to choose.</summary>
     public bool IsSplit => AreBothPrimary || (Peer is not null && !Source!.Covers(Copy!));
 
+    /// <summary>It is a copy, and the peer answers that it has ended the mirror.</summary>
+    public bool IsOrphaned => Site is not null && Peer is null && Own.Role != MirrorRole.Primary;
+
     /// <summary>The newest moment that both sites have.</summary>
     public Moment? Common =>
         Own.Role == MirrorRole.Secondary && Own.Newest?.Site == Own.Plan.Peer
@@ -65,7 +68,8 @@ public sealed record MirrorStatus(MirrorRecord Own, SiteState? Site, DateTimeOff
     /// <summary>The state in one word, as commands show it.</summary>
     public string State =>
         Site is null ? "peer-unreachable"
-        : Peer is null ? (Own.Role == MirrorRole.Primary ? "waiting-for-peer" : "orphaned")
+        : IsOrphaned ? "orphaned"
+        : Peer is null ? "waiting-for-peer"
         : AreBothPrimary ? "split-brain"
         : IsSplit ? "diverged"
         : Own.IsPaused || Peer.IsPaused ? "paused"

@@ -11,7 +11,11 @@ public static class PoolMirrors
 
     /// <summary>Whether a volume's note says how it takes part in its pool's mirroring.</summary>
     public static bool IsOwnNote(KeyValuePair<string, string> note) =>
-        note is { Key: MirrorNotes.Pool or MirrorNotes.By } or { Key: MirrorNotes.Switch, Value: MirrorNotes.Off };
+        note.Key is MirrorNotes.Pool or MirrorNotes.By || IsOffNote(note);
+
+    /// <summary>Whether a note is <c>mirror=off</c>.</summary>
+    public static bool IsOffNote(KeyValuePair<string, string> note) =>
+        note is { Key: MirrorNotes.Switch, Value: MirrorNotes.Off };
 
     /// <summary>Whether a volume has the note <c>mirror=off</c>.</summary>
     public static async Task<bool> IsOffAsync(VolumeStore store, VolumeInfo volume, CancellationToken cancellation) =>

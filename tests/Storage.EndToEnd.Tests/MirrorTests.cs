@@ -57,7 +57,7 @@ public sealed class MirrorTests(ClusterFixture shared)
         Assert.Equal(("1 0 3", "1 2 0"), (await ReadAsync(home, "vm"), await ReadAsync(home, "vm@" + kept)));
 
         await RunAsync(home, "mirror disable vm");
-        await AwaitStateAsync(away, "orphaned");
+        Assert.Empty((await AwaitStateAsync(away, "orphaned"))["needs"]!.AsArray());
         await RunAsync(away, "mirror disable vm");
         Assert.Equal("1 0 3", await ReadAsync(away, "vm"));
 

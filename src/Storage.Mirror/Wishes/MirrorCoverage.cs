@@ -30,6 +30,28 @@ public static class MirrorCoverage
         ];
     }
 
+    /// <summary>Tells of each removed peer that primaries still go to. Those of wished pools are left to
+    /// <see cref="Judge"/>.</summary>
+    internal static IEnumerable<(string Name, string Problem)> FindStranded(
+        IEnumerable<MirrorRecord> mirrors,
+        ICollection<string> peers,
+        ICollection<string> wishedPools
+    ) =>
+        from mirror in mirrors
+        where
+            mirror.Role == MirrorRole.Primary
+            && !peers.Contains(mirror.Plan.Peer.ToString())
+            && !wishedPools.Contains(VolumeName.Parse(mirror.Name).Pool)
+        group mirror by mirror.Plan.Peer into stranded
+        let first = stranded.First()
+        select (
+            $"former peer {stranded.Key}",
+            $"it was removed, so nothing copies {first.Name}"
+                + (stranded.Count() > 1 ? $" and {stranded.Count() - 1} more" : "")
+                + $": pair with another, and run 'storage mirror enable {first.Name}"
+                + $"{(first.IsGroup ? "" : " --volume")} {first.Plan.PaceAsOptions()}', or disable the mirror"
+        );
+
     /// <summary>Gives the verdict on a group.</summary>
     /// <param name="scene">Its pool.</param>
     /// <param name="group">The group.</param>

@@ -11,6 +11,9 @@ namespace Storage.Services;
 /// other obstacle is named first, because steps that fail half way would leave the volume without a mirror.</summary>
 internal static class MirrorAdvice
 {
+    // A forced promotion is urgent, and its peer is usually gone.
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(2);
+
     /// <summary>The command that gives a group or volume a plan, in quotes.</summary>
     public static string Enable(string name, bool isGroup, MirrorPlan plan, MirrorPeer? peer) =>
         $"'storage mirror enable {name}{(isGroup ? "" : " --volume")} {plan.PaceAsOptions()}"
@@ -128,6 +131,56 @@ internal static class MirrorAdvice
                 );
             }
         }
+    }
+
+    /// <summary>Says that the note <c>mirror=off</c>, which a volume has just got, does not end its mirror.</summary>
+    public static async Task WarnOfIdleNoteAsync(
+        ServiceContext context,
+        Caller caller,
+        VolumeInfo volume,
+        CancellationToken cancellation
+    )
+    {
+        if (volume.Mirror is { IsSome: true, IsCopy: false })
+        {
+            string remedy = await FindAsync(context, caller, volume, cancellation) is (MirrorRecord mirror, _)
+                ? $"'storage mirror disable {mirror.Name}' ends the mirror{(mirror.IsGroup ? " of its group" : "")}"
+                : "only an operator can end the mirror";
+            caller.Warn(
+                $"volume {volume.Name} is still copied to the other site, because the note mirror=off only keeps a "
+                    + $"volume from getting a mirror: {remedy}"
+            );
+        }
+    }
+
+    /// <summary>Before a forced promotion: names each peer that answers, and is still the primary of some copies.
+    /// </summary>
+    public static async Task WarnOfLivingPrimariesAsync(
+        MirrorSite site,
+        IEnumerable<MirrorRecord> mirrors,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        foreach (var copies in mirrors.Where(one => one.Role != MirrorRole.Primary).GroupBy(one => one.Plan.Peer))
+        {
+            if (
+                await site.Peers.FindAsync(copies.Key.ToString(), cancellation) is { } peer
+                && (await PeerAnswer.AskAsync(site, peer, s_patience, cancellation)).State is { } state
+                && copies.Where(one => IsPrimaryAt(state, one)).ToArray() is [var first, ..] living
+            )
+            {
+                caller.Warn(
+                    $"peer {peer.Site.Name} still answers, and takes writes to {first.Name}"
+                        + (living.Length > 1 ? $" and {living.Length - 1} more" : "")
+                        + ", so both sites are primary after this promotion. Stop the guests there; "
+                        + "'storage mirror status' says how one site gives way"
+                );
+            }
+        }
+
+        static bool IsPrimaryAt(SiteState peer, MirrorRecord own) =>
+            new MirrorStatus(own, peer, peer.Now).Peer?.Role == MirrorRole.Primary;
     }
 
     private static VolumeException Refusal(VolumeInfo volume, MirrorRecord mirror, string rest) =>

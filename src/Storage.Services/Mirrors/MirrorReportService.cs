@@ -97,47 +97,47 @@ public sealed class MirrorReportService(ServiceContext context)
                 name.Length == 0 || one.Name == pool
             )
         );
-        Dictionary<string, string[]> needs = await FailoverNeeds.FindAsync(site, after, cancellation);
-        foreach (MirrorRecord own in after)
-        {
-            // The peer has answered between the two reads of this site's records, so its answer fits one of them.
-            var status = new MirrorStatus(own, heard.GetValueOrDefault(own.Plan.Peer), site.Time.GetUtcNow());
-            if (status.IsSplit)
-            {
-                status = new MirrorStatus(before.GetValueOrDefault(own.Name, own), status.Site, status.Now);
-            }
+        MirrorStatus[] statuses = [.. after.Select(StatusOf)];
 
+        // Nothing fails over to an orphan, and the peer no longer tells what its volume is used for.
+        Dictionary<string, string[]> needs = await FailoverNeeds.FindAsync(
+            site,
+            statuses.Where(status => !status.IsOrphaned).Select(status => status.Own),
+            cancellation
+        );
+        foreach (MirrorStatus status in statuses)
+        {
             MirrorState state = Describe(
                 status,
-                peers.GetValueOrDefault(own.Plan.Peer.ToString())?.Site.Name ?? "(removed)"
+                peers.GetValueOrDefault(status.Own.Plan.Peer.ToString())?.Site.Name ?? "(removed)"
             );
-            state.Needs.Add(needs[own.Name]);
+            state.Needs.Add(needs.GetValueOrDefault(status.Own.Name, []));
             report.Mirrors.Add(state);
             if (status.Advice is { } advice)
             {
-                problems.TryAdd(own.Name, advice);
+                problems.TryAdd(status.Own.Name, advice);
             }
         }
 
         report.Problems.Add(problems.Select(one => $"{one.Key}: {one.Value}"));
         return report;
 
+        // The peer has answered between the two reads of this site's records, so its answer fits one of them.
+        MirrorStatus StatusOf(MirrorRecord own)
+        {
+            var status = new MirrorStatus(own, heard.GetValueOrDefault(own.Plan.Peer), site.Time.GetUtcNow());
+            return status.IsSplit ? new(before.GetValueOrDefault(own.Name, own), status.Site, status.Now) : status;
+        }
+
         async Task<SiteState?> TryAskAsync(MirrorPeer peer)
         {
-            using var timer = new CancellationTokenSource(s_patience, site.Time);
-            using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timer.Token);
-            try
+            PeerAnswer answer = await PeerAnswer.AskAsync(site, peer, s_patience, cancellation);
+            if (answer.Problem is { } problem)
             {
-                return await site.AskAsync(peer, patience.Token);
+                problems[$"peer {peer.Site.Name}"] = problem;
             }
-            catch (Exception e)
-                when (!cancellation.IsCancellationRequested
-                    && (e is OperationCanceledException || Failures.Describe(e) is not null)
-                )
-            {
-                problems[$"peer {peer.Site.Name}"] = Failures.Describe(e) ?? "no answer in time";
-                return null;
-            }
+
+            return answer.State;
         }
     }
 

@@ -115,7 +115,10 @@ public sealed class MirroringService(ServiceContext context)
             cancellation,
             then: (wishes, pool, isWhole, areAllDone) =>
                 hasPromoted || areAllDone ? TakeOverAsync(wishes, pool, isWhole, caller) : Task.CompletedTask,
-            first: request.Force ? null : (site, mirrors) => WarnOfNeedsAsync(site, mirrors, caller, cancellation)
+            first: (site, mirrors) =>
+                request.Force
+                    ? MirrorAdvice.WarnOfLivingPrimariesAsync(site, mirrors, caller, cancellation)
+                    : WarnOfNeedsAsync(site, mirrors, caller, cancellation)
         );
     }
 

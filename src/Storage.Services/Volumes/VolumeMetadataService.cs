@@ -1,6 +1,8 @@
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
+using Storage.Mirror;
+using Storage.Volumes;
 
 namespace Storage.Services;
 
@@ -41,6 +43,12 @@ public sealed class VolumeMetadataService(ServiceContext context)
     {
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
         await context.Store.Metadata.ChangeAsync(name, request.Set, request.Remove, cancellation);
+        if (request.Set.Any(PoolMirrors.IsOffNote))
+        {
+            VolumeInfo volume = await context.Store.GetAsync(name with { Snapshot = null }, cancellation);
+            await MirrorAdvice.WarnOfIdleNoteAsync(context, caller, volume, cancellation);
+        }
+
         return new VolumeMetadataResult();
     }
 }

@@ -176,6 +176,71 @@ public sealed class MirrorRemedyTests
         });
 
     [Fact]
+    public void SingleMirrorsWhosePeerWasRemovedAreAProblemUntilEachHasAnother()
+    {
+        var third = new PairedSite(_world, 3);
+        Run(async () =>
+        {
+            await MirrorBothAsync(Db, Extra);
+            await _home.Site.Peers.PutAsync(_away.Fsid.ToString(), null, default);
+            await _home.PairAsync(third);
+            foreach (string subject in (string[])[$"{Db} and 1 more:", $"{Extra}:"])
+            {
+                await _home.UntilAsync(subject, () => Task.FromResult(Problems().Contains(subject)));
+                await _home.FollowAsync(Problems());
+            }
+
+            await _home.UntilAsync("the end", () => Task.FromResult(!Problems().Contains("was removed")));
+            Assert.All((await _home.Site.Mirrors.ListAsync(default)).Values, one =>
+                Assert.Equal((third.Fsid, 5.0), (one.Plan.Peer, one.Plan.Every.TotalSeconds))
+            );
+        });
+
+        string Problems() => string.Join('\n', _home.Agent!.Problems.Select(one => one.Problem));
+    }
+
+    [Fact]
+    public void ANoteThatDoesNotEndAMirrorSaysWhatDoes() =>
+        Run(async () =>
+        {
+            await MirrorBothAsync(Db, Extra);
+            await _home.CreateAsync("pool/local", 3);
+            _home.Told.Clear();
+            foreach (string volume in (string[])["pool/local", Data])
+            {
+                await _home.Services.VolumeMetadata.ChangeAsync(
+                    new() { Volume = volume, Set = { ["mirror"] = "off" } },
+                    _home.Operator,
+                    default
+                );
+            }
+
+            Assert.StartsWith($"volume {Data} is still copied", Assert.Single(_home.Told));
+            await _home.FollowAsync(_home.Told[0]);
+            Assert.Equal([Extra], await _home.MirrorsAsync());
+        });
+
+    [Fact]
+    public void APeerThatStillTakesWritesIsNamedBeforeAForcedPromotion() =>
+        Run(async () =>
+        {
+            await MirrorBothAsync();
+            Assert.Contains($"site1 still answers, and takes writes to {Db} and 1 more", await WarningsAsync());
+            await _home.Admin.DemoteAsync(Db);
+            Assert.Contains($"takes writes to {Extra}, so", await WarningsAsync());
+            await _home.Admin.DemoteAsync(Extra);
+            Assert.Empty(await WarningsAsync());
+
+            async Task<string> WarningsAsync()
+            {
+                _away.Told.Clear();
+                IEnumerable<MirrorRecord> copies = (await _away.Site.Mirrors.ListAsync(default)).Values;
+                await MirrorAdvice.WarnOfLivingPrimariesAsync(_away.Site, copies, _away.Operator, default);
+                return string.Join('\n', _away.Told);
+            }
+        });
+
+    [Fact]
     public void ThePromotionOfAnOrphanSaysHowToKeepItOutOfTheFailback() =>
         Run(async () =>
         {
@@ -272,12 +337,16 @@ public sealed class MirrorRemedyTests
     private static Task<Group> AddAsync(PairedSite site, string volume) =>
         site.Services.Groups.AddVolumesAsync(new() { Group = Db, Volumes = { volume } }, site.Operator, default);
 
-    // Mirrors a group of one volume, and another volume by itself.
-    private async Task MirrorBothAsync()
+    // Mirrors a group of one volume, and another volume by itself: by these names, or else with their pool.
+    private async Task MirrorBothAsync(params string[] names)
     {
         await _home.Store.Groups.CreateGroupAsync(Name(Db), [Name(Data)]);
         await _home.CreateAsync(Extra, 2);
-        await _home.EnableAsync("pool/", 5);
+        foreach (string name in names.DefaultIfEmpty("pool/"))
+        {
+            await _home.EnableAsync(name, 5);
+        }
+
         await _away.AwaitCopyAsync(Db, Data);
         await _away.AwaitCopyAsync(Extra, Extra);
     }
