@@ -28,6 +28,12 @@ public sealed record GatewayPortals(string Iscsi = "", string Nvme = "", string 
     /// <see cref="FormatLevel.CommonSharePort"/>.</summary>
     public string SharePorts { get; init; } = "";
 
+    /// <summary>The first clause of a share's reason in <see cref="UnservedShares"/>; null if it has none.</summary>
+    public string? WhyUnserved(string share) =>
+        Array
+            .Find(UnservedShares.Split("; "), part => part.StartsWith($"{share}: ", StringComparison.Ordinal))
+            ?[(share.Length + 2)..];
+
     /// <summary>The texts that follow <see cref="OpenerName"/> in reports and records. Empty ones at the end are left
     /// out.</summary>
     public IEnumerable<string> LaterTexts()

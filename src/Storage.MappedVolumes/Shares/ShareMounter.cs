@@ -227,7 +227,7 @@ public sealed class ShareMounter
                     VolumeInfo info = await context.Store.GetAsync(name, cancellation);
                     await context.Store.Shares.ServeAsync(info, 0, rules => rules, cancellation);
                 }
-                else if (share.State != "served")
+                else if (share.State is not ("served" or "unserved"))
                 {
                     throw new MapException(MapProblem.Refused, $"share {name} cannot be mounted: {share.Notice}.");
                 }

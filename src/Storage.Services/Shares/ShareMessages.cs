@@ -107,6 +107,11 @@ public static class ShareMessages
         }
 
         share.Notice = NoticeOf(share, volume);
+        if (share is { State: "served", Gateway: "" } && FindRefusals(map, info) is [_, ..] refusals)
+        {
+            (share.State, share.Notice) = ("unserved", $"its clients wait: {string.Join("; ", refusals)}");
+        }
+
         ShareFill.Add(share, mark);
         return share;
     }
@@ -161,6 +166,16 @@ public static class ShareMessages
             _ => "",
         };
     }
+
+    // A gateway knows a share only by its UUID until it has opened it.
+    private static string[] FindRefusals(ClusterMap map, VolumeInfo share) =>
+        [
+            .. from gateway in ServersOf(map)
+            let reason = gateway.Portals?.WhyUnserved(share.Uuid.ToString())
+                ?? gateway.Portals?.WhyUnserved(share.Name.ToString())
+            where reason is not null
+            select $"{gateway.Name} cannot serve it ({reason})",
+        ];
 
     private static IEnumerable<GatewayRecord> ServersOf(ClusterMap map) =>
         GatewayRecord.AllOf(map).Where(gateway => gateway is { ServesShares: true, State: Cluster.GatewayState.Up });

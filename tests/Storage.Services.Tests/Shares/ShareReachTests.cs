@@ -118,6 +118,27 @@ public sealed class ShareReachTests
             Assert.Single(_warnings, text => text.Contains("/fast/acme names", StringComparison.Ordinal));
         });
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AShareThatAGatewayTriesInVainIsNotCalledServed(bool isByUuid) =>
+        _world.Run(async () =>
+        {
+            Report("");
+            Share team = await CreateAsync();
+            await CreateAsync("fast/tea");
+            Report("", unserved: $"fast/x: full; {(isByUuid ? team.Uuid : "fast/team")}: no passphrase; see above");
+            await _world.Store.Client.ConfirmMapAsync(default);
+
+            Share waiting = await GetAsync("fast/team");
+            Assert.Equal(("unserved", team.Mount), (waiting.State, waiting.Mount));
+            Assert.Equal("its clients wait: nbd.b:1 cannot serve it (no passphrase)", waiting.Notice);
+            Assert.Equal("served", (await GetAsync("fast/tea")).State);
+
+            Task<Share> GetAsync(string name) =>
+                _world.NewServices().Shares.GetAsync(new() { Volume = name }, Listener, default);
+        });
+
     private Caller Listener => Caller.Self with { Warn = _warnings.Add };
 
     private Task<Share> CreateAsync(string name = "fast/team") =>
@@ -128,12 +149,12 @@ public sealed class ShareReachTests
     private void Set(string key, string value) =>
         _world.Cluster.Monitor.ChangeNow(increment => increment.Configuration[key] = value);
 
-    private void Report(string ports, Cluster.GatewayState state = Cluster.GatewayState.Up)
+    private void Report(string ports, Cluster.GatewayState state = Cluster.GatewayState.Up, string unserved = "")
     {
         var gateway = new GatewayRecord("nbd.b:1", "b", "10.0.0.2:1", "")
         {
             State = state,
-            Portals = new() { SharePorts = ports },
+            Portals = new() { SharePorts = ports, UnservedShares = unserved },
             PortalId = 1,
         };
         Set(GatewayRecord.KeyOf(gateway.Name), gateway.Encode());
