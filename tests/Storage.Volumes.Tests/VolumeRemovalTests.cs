@@ -1,3 +1,4 @@
+using System.Text;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
@@ -125,6 +126,32 @@ public sealed class VolumeRemovalTests
             await Store.Maps.CompleteMapsAsync(failures.Add);
             Assert.Contains("fast/named", failures[1], StringComparison.Ordinal);
             Assert.Equal(2, (await Store.Usage.MeasureAsync("fast")).Count);
+        });
+
+    [Fact]
+    public void ARestoredVolumeDoesNotExpireWhenItsPoolsListHasForgottenTheRestore() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            TrashedVolume trashed = await TrashAsync("disk");
+            VolumeInfo restored = await Store.Trash.RestoreAsync(trashed);
+            await _world.WriteAsync("disk", 2);
+            ObjectOperation older = new ObjectOperation()
+                .Add(OperationCode.RemoveOmap, key: "disk"u8.ToArray())
+                .Add(OperationCode.SetOmap, key: Encoding.UTF8.GetBytes(trashed.Key.Name), value: trashed.Encode());
+            Assert.Equal(
+                ResultCode.Ok,
+                await Store.Client.TryRunAsync(restored.PoolId, VolumeObjects.Directory, older, default)
+            );
+
+            List<string> failures = [];
+            Assert.Empty(await Store.Trash.PurgeExpiredAsync(failures.Add));
+            Assert.Contains($"'storage volume trash restore pool/{trashed.Id}'", Assert.Single(failures));
+            await Store.Trash.RestoreAsync(Assert.Single(await Store.Trash.FindAsync(Name(trashed.Id), default)));
+            Assert.Equal(2, await _world.ReadAsync("disk"));
+
+            await TrashAsync("disk");
+            Assert.Single(await Store.Trash.PurgeExpiredAsync());
         });
 
     private async Task CreateWithSnapshotAsync()

@@ -217,6 +217,7 @@ public sealed class VolumeTrash(VolumeStore store)
             evenIfAttached: true,
             evenIfExported: true
         );
+        await new TrashReturns(store.Client).NoteAsync(pool.Id, trashed, cancellation);
         await new VolumeNames(store).NoteAsync(pool.Id, trashed.Id, name, cancellation);
         await store.Creation.RemoveAbandonedAsync(pool.Id, name, cancellation);
         await store.Wishes.RefreshAsync(volume.Info with { Name = name }, cancellation);
@@ -274,6 +275,7 @@ public sealed class VolumeTrash(VolumeStore store)
 
         async ValueTask PurgePoolAsync(string name)
         {
+            long id = (await store.Directory.FindPoolAsync(new VolumeName(name, ""), cancellation)).Id;
             foreach (TrashedVolume volume in await trash.ListTrashAsync(name, cancellation))
             {
                 (DateTimeOffset now, string? doubt) = store.Time.Judge();
@@ -284,18 +286,20 @@ public sealed class VolumeTrash(VolumeStore store)
 
                 if (volume.Expires <= now || volume.Removed > now + ClusterClock.Tolerance)
                 {
-                    await round.TryAsync($"volume {volume.Name} stays in the trash", () => PurgeOneAsync(volume, now));
+                    await round.TryAsync($"volume {volume.Name} stays in the trash", () =>
+                        PurgeOneAsync(id, volume, now)
+                    );
                 }
             }
 
-            PoolInfo swept = await store.Directory.FindPoolAsync(new VolumeName(name, ""), cancellation);
-            await new PoolDepartures(store).CollectAsync(swept.Id, cancellation);
+            await new PoolDepartures(store).CollectAsync(id, cancellation);
         }
 
-        async ValueTask PurgeOneAsync(TrashedVolume volume, DateTimeOffset now)
+        async ValueTask PurgeOneAsync(long poolId, TrashedVolume volume, DateTimeOffset now)
         {
             try
             {
+                await trash.RefuseIfRestoredAsync(poolId, volume, cancellation);
                 if (!await trash.TryRedateAsync(volume, now, cancellation))
                 {
                     await trash.PurgeAsync(volume, progress, cancellation);
@@ -306,6 +310,24 @@ public sealed class VolumeTrash(VolumeStore store)
             {
                 // Somebody else has purged or restored it since it was listed.
             }
+        }
+    }
+
+    // The entry is read again, since the restore may have come after the list was read.
+    private async ValueTask RefuseIfRestoredAsync(long pool, TrashedVolume volume, CancellationToken cancellation)
+    {
+        if (
+            await new TrashReturns(store.Client).HasNotedAsync(pool, volume, cancellation)
+            && await store.Directory.TryFindEntryAsync(pool, volume.Key, cancellation) is { } entry
+            && entry.SequenceEqual(volume.Encode())
+        )
+        {
+            VolumeName byId = volume.Name with { Name = volume.Id };
+            throw new VolumeException(
+                VolumeProblem.Conflict,
+                "it was restored, and the pool's list of volumes has forgotten that: run 'storage volume trash restore "
+                    + $"{byId}' again, or 'storage volume trash purge {byId}'"
+            );
         }
     }
 
