@@ -185,13 +185,22 @@ public sealed class MovedVolumeTests
             }
         });
 
-    [Fact]
-    public void AVolumeMovesUnderItsGuestThoughADeadGatewayIsStillListed() =>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AVolumeMovesUnderItsGuestThoughADeadGatewayIsStillListed(bool holdsLock) =>
         _world.Run(async () =>
         {
             await _world.CreateAsync("disk", 7);
             Task frozen = Task.CompletedTask;
-            await EnterAsync(_world.NewStore(before: (_, _) => frozen).Openers.CreateGateway("dead"));
+            VolumeRegistration dead = await EnterAsync(
+                _world.NewStore(before: (_, _) => frozen).Openers.CreateGateway("dead")
+            );
+            if (holdsLock)
+            {
+                Assert.Equal(ResultCode.Ok, await Numbers.WriteAsync(dead.Volume, 0, 7));
+            }
+
             frozen = new TaskCompletionSource().Task;
 
             VolumeGateway gateway = Store.Openers.CreateGateway("alive");
@@ -202,7 +211,10 @@ public sealed class MovedVolumeTests
             Assert.Equal(7, await _world.ReadAsync("fast/disk"));
 
             static async Task<VolumeRegistration> EnterAsync(VolumeGateway one) =>
-                await one.EnterAsync(await one.Store.OpenAsync(Name("disk")), new VolumeClient("192.0.2.1:1", []));
+                await one.EnterAsync(
+                    await one.Store.OpenAsync(Name("disk"), one.Name),
+                    new VolumeClient("192.0.2.1:1", [])
+                );
 
             async Task<VolumeRegistration> LeaveForASecondAsync(Task<VolumeRegistration> before)
             {

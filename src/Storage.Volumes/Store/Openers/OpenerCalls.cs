@@ -89,8 +89,20 @@ public sealed class OpenerCalls(VolumeStore store)
             return;
         }
 
+        var steps = new VolumeLockSteps(store.Client, volume);
+        VolumeHead now = await steps.ReadAsync(cancellation);
+        if (
+            now.Lock is { } held
+            && now.Openers.All.Where(one => one.Gateway == held.Holder).ToArray() is [_, ..] ofHolder
+            && Array.TrueForAll(ofHolder, one => dead.Contains(one.Session))
+        )
+        {
+            await steps.FenceAsync(store.Authority, held, cancellation);
+            await steps.TryReplaceAsync(held, null, cancellation);
+        }
+
         // The lock's holder may write until it is fenced, so snapshots have to know of it.
-        await new VolumeLockSteps(store.Client, volume).RemoveOpenersAsync(
+        await steps.RemoveOpenersAsync(
             (head, one) => dead.Contains(one.Session) && one.Gateway != head.Lock?.Holder,
             cancellation
         );

@@ -318,7 +318,9 @@ public sealed class CloneFlattener(VolumeStore store)
             throw new ObjectOperationException(
                 result,
                 $"cannot copy the parent of volume {to.Info.Name} at {extents[0].Offset}: {result}. The volume can be "
-                    + "used, and still needs its parent or its old pool: repeat this command to go on"
+                    + "used, and still needs its parent or its old pool: "
+                    + (result == ResultCode.IoError ? "write the lost bytes again, remove its snapshots, and " : "")
+                    + "repeat this command to go on"
             );
         }
     }
