@@ -206,6 +206,36 @@ public sealed class PoolScheduleTests
             );
         });
 
+    [Theory]
+    [InlineData("fast", "", true)]
+    [InlineData("fast/a", "", true)]
+    [InlineData("fast/a", "pool", false)]
+    [InlineData("fast/b", "", false)]
+    public void AMoveNamesTheScheduleThatTheVolumeLeaves(string left, string met, bool isNamed) =>
+        World.Run(async () =>
+        {
+            await World.Volumes.AddTenantAsync("a");
+            await World.Volumes.AddTenantAsync("b");
+            await World.Volumes.CreateAsync("fast/a/disk", 1);
+            foreach (string place in ((string[])[left, met]).Except([""]))
+            {
+                await CreateAsync(place);
+            }
+
+            List<string> told = [];
+            await World.Observer.Jobs.RunAsync(
+                World.Observer.Move,
+                new() { Volume = "fast/a/disk", Target = "pool/disk" },
+                Caller.Self with
+                {
+                    Warn = told.Add,
+                },
+                default
+            );
+            Assert.Equal(isNamed, told.Exists(line => line.Contains($"no snapshots from schedule {left}/all,")));
+            Assert.Equal(isNamed ? 1 : 0, told.Count(line => line.Contains("schedule")));
+        });
+
     private Task<Schedule> CreateAsync(string place, Caller? caller = null, long every = 1, bool freezes = false) =>
         Schedules.CreateAsync(
             new()

@@ -49,6 +49,7 @@ public sealed class MoveJob(ServiceContext context) : JobKind<MoveVolumeRequest,
             await MirrorAdvice.RefuseNewNameAsync(context, caller, source, "move", target, cancellation);
             await context.Store.Mover.CheckAsync(source, target, cancellation);
             UnfitPools.Warn(context, caller, target);
+            await LeftSchedules.WarnAsync(context, caller, source.Name, target, cancellation);
             await caller.BeforeReconnectAsync(context.Store, source.Name, cancellation);
             await caller.BeforeKeyIsMissedAsync(source, target);
             await LastBackups.WarnOfFormerNameAsync(context.Store, source, source.Name, caller, cancellation);
