@@ -56,6 +56,7 @@ public sealed class OutageTests
 
     private readonly ModelCluster _cluster = new(1, 3, 2, "a", "b", "c");
     private readonly string[] _quorum = ["a", "b", "c"];
+    private readonly HealthReply _health = new();
     private Func<ClusterFiguresReply, Task<ClusterFiguresReply>> _answer = Task.FromResult;
     private int _questions;
 
@@ -113,6 +114,20 @@ public sealed class OutageTests
     [InlineData("osd.99 mon.z", "")]
     public async Task SoIsTheStopOfDaemons(string daemons, string warning) =>
         AssertWarning(warning, await StopAsync(daemons));
+
+    [Fact]
+    public async Task DaemonsThatMayNotStartAgainAreNamedBeforeEachKindOfStop()
+    {
+        _health.Checks.Add([
+            new HealthCheck { Code = "OSD_STORE_DAMAGED", Detail = { "osd.2 on h1: bad file", "osd.40: bad file" } },
+            new HealthCheck { Code = "MON_STORE_DAMAGED", Detail = { "mon.b (h1): bad file" } },
+            new HealthCheck { Code = "OSD_NEARFULL", Detail = { "osd.4 on h2: 86 %" } },
+        ]);
+        AssertWarning("", await StopAsync("osd.4 mon.a"));
+        AssertWarning("warning: osd.2 may not start again", await StopAsync("osd.2 osd.3"));
+        AssertWarning("warning: mon.b may not", await Check().OfRestartAsync(name => name == "mon.b", default));
+        AssertWarning("warning: osd.2, osd.40, mon.b may not", await Check().OfShutdownAsync(default));
+    }
 
     [Fact]
     public async Task AStopIsJudgedTogetherWithWhatIsDownOrNotRecoveredAlready()
@@ -287,6 +302,9 @@ public sealed class OutageTests
 
         public override AsyncUnaryCall<MonStatusReply> MonStatusAsync(MonStatusRequest request, CallOptions options) =>
             UnaryCalls.Answered(new MonStatusReply { Quorum = { test._quorum } });
+
+        public override AsyncUnaryCall<HealthReply> HealthAsync(HealthRequest request, CallOptions options) =>
+            UnaryCalls.Answered(request.Detail ? test._health : new());
     }
 
     // Its one timer fires only when the test says so.

@@ -52,6 +52,14 @@ internal sealed class OutagePrompt(Invocation run)
         await AnnounceAsync(await Check.OfStopAsync(running, host, cancellation), cancellation);
     }
 
+    /// <summary>Returns when a host's daemons may be stopped, although some may not start again.</summary>
+    /// <exception cref="OperatorException">The operator has said no.</exception>
+    public async Task BeforeRestartAsync(string host, CancellationToken cancellation)
+    {
+        Cluster.HostDaemons daemons = await NodeSurvey.FindDaemonsAsync(run.Admin, host, cancellation);
+        await AnnounceAsync(await Check.OfRestartAsync(daemons.Names.Contains, cancellation), cancellation);
+    }
+
     /// <summary>Finds out whom the stop of a host's daemons would stop.</summary>
     /// <param name="host">The host.</param>
     /// <param name="onlyGateways">Its OSDs and its monitor will not be needed by then.</param>

@@ -59,7 +59,9 @@ internal static class MaintenanceCommands
                         await run.Outages.AnnounceAsync(
                             "all daemons of all nodes would stop, so no volume, share or bucket is served until they "
                                 + "start again",
-                            run.Get(s_guests) ? await run.Outages.Check.OfShutdownAsync(cancellation) : Outage.None,
+                            run.Get(s_guests)
+                                ? await run.Outages.Check.OfShutdownAsync(cancellation)
+                                : await run.Outages.Check.OfRestartAsync(_ => true, cancellation),
                             cancellation
                         ),
                     Report,
@@ -171,6 +173,8 @@ internal static class MaintenanceCommands
                     LowerMinSize = run.Get(lower),
                     LetClientsWait = run.Get(wait),
                 };
+
+                await run.Outages.BeforeRestartAsync(request.Name, cancellation);
 
                 // Without these options, whatever would stop clients is refused.
                 if (request.LetClientsWait || run.Get(s_guests))

@@ -93,6 +93,7 @@ public sealed class OutageCheck(
                         () => OutageForecast.OfStop(figures, monitors.Quorum, [.. daemons.Keys]),
                         found
                     );
+                    await FindDamagedAsync(client, daemons.ContainsKey, found, patience);
                     await FindGatewayClientsAsync(made!.Before, daemons, host, found, patience);
                 },
                 time,
@@ -115,12 +116,24 @@ public sealed class OutageCheck(
         );
     }
 
-    /// <summary>Names the guests that the stop of all daemons would leave waiting.</summary>
+    /// <summary>Names those of some daemons that may not start again after a stop.</summary>
+    /// <param name="isStopped">Takes a name such as osd.3 or mon.a.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public Task<Outage> OfRestartAsync(Predicate<string> isStopped, CancellationToken cancellation) =>
+        Outage.FindAsync(
+            (found, patience) => FindDamagedAsync(admin(), isStopped, found, patience),
+            time,
+            cancellation
+        );
+
+    /// <summary>Names the guests that the stop of all daemons would leave waiting, and the daemons that may not start
+    /// again.</summary>
     public Task<Outage> OfShutdownAsync(CancellationToken cancellation) =>
         Outage.FindAsync(
             async (found, patience) =>
             {
                 MonitorClient client = await CpuWorker.ThreadPool.RunAsync(admin);
+                await FindDamagedAsync(client, _ => true, found, patience);
                 ClusterFiguresReply figures = await ClusterFigureReader.ReadAsync(client, patience);
                 if (await NameGuestsAsync(ClusterMap.Decode(figures.Map.Span), patience) is { } guests)
                 {
@@ -176,6 +189,30 @@ public sealed class OutageCheck(
             forecast?.Describe().ToList().ForEach(found);
             return forecast;
         });
+
+    // Each line of these checks begins with the daemon's name.
+    private static async Task FindDamagedAsync(
+        MonitorClient client,
+        Predicate<string> isStopped,
+        Action<string> found,
+        CancellationToken cancellation
+    )
+    {
+        HealthReply health = await client.HealthAsync(new() { Detail = true }, cancellationToken: cancellation);
+        string[] damaged =
+        [
+            .. from check in health.Checks
+            where check.Code == HealthCodes.OsdStoreDamaged.Name || check.Code == HealthCodes.MonStoreDamaged.Name
+            from line in check.Detail
+            let name = line.Split(' ', ':')[0]
+            where isStopped(name)
+            select name,
+        ];
+        if (damaged.Length > 0)
+        {
+            found($"{string.Join(", ", damaged)} may not start again, because of damaged files (see 'storage health')");
+        }
+    }
 
     private static int CountS3Gateways(ClusterMap map) =>
         GatewayRecord.AllOf(map).Count(gateway => gateway is { Kind: "s3", State: GatewayState.Up });
