@@ -51,6 +51,14 @@ public sealed class DiskAddition(LibvirtSetup setup, ClusterFile cluster, Cluste
         Volume volume = await services.Volumes.GetAsync(lookup, Caller.Self, cancellation);
         GuestVolume found = known
             ?? throw new OperatorException($"volume {volume.FullName} was made just now: try again.");
+        if (volume is { Exported: true, HasSnapshot: false } && !request.IsReadOnly)
+        {
+            throw new OperatorException(
+                $"volume {volume.FullName} is exported by iSCSI or NVMe, and a host that has it mounted would damage "
+                    + $"the guest's data: unmount it there, and run 'storage target rm {volume.FullName}' first."
+            );
+        }
+
         if (found.Nodes.Contains(setup.Node))
         {
             volume.Attachments.Clear(); // no reason for advice
