@@ -263,7 +263,9 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
             throw new OperatorException(
                 $"no answer from {(silent.Length > 0 ? string.Join(", ", silent) : "any OSD")}, which may know "
                     + $"a newer map than {newest.Epoch}. Start them, or name their addresses with --osd; if they are "
-                    + "gone for good, confirm (--yes-i-really-mean-it) and never start them again."
+                    + "gone for good, confirm (--yes-i-really-mean-it) and never start them again. If their nodes "
+                    + "have lost only their system disks, confirm too, and keep their data disks as they are: "
+                    + "'storage osd activate' takes them after a new join."
             );
         }
 

@@ -177,6 +177,23 @@ class Trouble(HostsCase):
         self.whole(5)
         self.assertEqual(3, len(self.ask(1, "mon status")["quorum"]))
 
+    def test_two_of_three_monitors_lose_only_their_system_disks(self) -> None:
+        """The only OSD that can tell the map has one copy, which does not serve by itself."""
+        self.fill("--hosts", "3")
+        for host in "host2", "host3":
+            self.hosts("reinstall", host)
+        rebuild = "storage mon rebuild --from-osds"
+        self.on(1, "storage daemon stop mon.host1")
+        self.refused(1, rebuild, "keep their data disks as they are")
+        self.on(1, f"{rebuild} --yes-i-really-mean-it")
+        self.on(1, "storage osd set noout; storage auth rm node.host2; storage auth rm node.host3")
+        join = self.on(1, "storage token create").strip()
+        for host in 2, 3:
+            self.on(host, f"{join}; storage osd activate --all")
+        self.on(1, "storage osd unset noout")
+        self.whole(3)
+        self.assertEqual(3, len(self.ask(1, "mon status")["quorum"]))
+
     def test_an_export_is_imported_on_a_new_machine(self):
         self.boot("--bare")
         join = self.on(1, f"storage cluster create --address {self.address(1)} --mons 1").strip()
