@@ -55,6 +55,7 @@ public sealed class GatewayRegistration : IAsyncDisposable
             .Thread.InvokeAsync(() =>
             {
                 beforeFirstReport?.Invoke(registration._name, registration._beacon);
+                registration.WatchLoops();
                 registration._beacon.Start();
             })
             .ConfigureAwait(false);
@@ -79,6 +80,13 @@ public sealed class GatewayRegistration : IAsyncDisposable
         {
             await _check.DisposeAsync().ConfigureAwait(false);
         }
+    }
+
+    private void WatchLoops()
+    {
+        var loops = new LoopWatch(_session.VisitFurtherLoopsAsync, TimeProvider.System);
+        Func<IEnumerable<string>> others = _beacon.FailingChores;
+        _beacon.FailingChores = () => [.. loops.Look(), .. others()];
     }
 
     // Only a gateway that listens at all addresses can serve one that comes and goes.

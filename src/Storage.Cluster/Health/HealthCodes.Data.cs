@@ -40,7 +40,10 @@ public static partial class HealthCodes
         s_data.Error(
             "PG_RECOVERY_FULL",
             "The cluster cannot restore missing copies, because they would take an OSD past 90 %.",
-            "Delete data or add OSDs: see [Full disks](../operate/operations.md#full-disks)."
+            """
+            Delete data or add OSDs: see [Full disks](../operate/operations.md#full-disks). The former copies of a
+            degraded PG stay until it is whole, and deletions do not reach them. So only a further OSD may help.
+            """
         );
 
     public static HealthCode PgDamaged { get; } =
@@ -80,7 +83,7 @@ public static partial class HealthCodes
             """,
             """
             `storage lost ls` names the buckets and the ranges of keys. The check ends when you
-            [accept the loss](../operate/damaged-data.md#a-lost-index).
+            [accept the loss](../operate/damaged-data.md#a-lost-index). It may begin and end up to 30 seconds late.
             """
         );
 

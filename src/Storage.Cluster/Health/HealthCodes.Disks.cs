@@ -85,8 +85,8 @@ public static partial class HealthCodes
         s_disks.Warning(
             "KEY_STORE_UNREACHABLE",
             "The key command does not give the [secret that wraps the cluster's keys](../operate/keys.md). Open disks "
-                + "and running gateways go on. The OSDs in the details would not start after a boot, and the S3 "
-                + "gateways would serve no encrypted objects after a restart.",
+                + "go on, but the OSDs in the details would not start after a boot. An S3 gateway in the details "
+                + "refuses encrypted objects, unless it has got the secret since its start; health cannot tell which.",
             "Reboot no node. Run `storage keys check` on a node of the details, which shows what the command says, "
                 + "and bring the key store or the node's credential back. What waits for the secret then starts by "
                 + "itself. If the secret is lost for good, run `storage keys unwrap --export FILE`."

@@ -11,7 +11,10 @@ public static partial class HealthCodes
             """
             A block gateway or an S3 gateway has not reported for six seconds. Clients that know only this gateway wait.
             """,
-            "Run `storage node start` on its node. If the gateway is gone for good, run `storage gateway rm NAME`."
+            """
+            Run `storage node start` on its node. systemd restarts a daemon that ends, but not one that hangs, so if the
+            process still runs, restart its unit. If the gateway is gone for good, run `storage gateway rm NAME`.
+            """
         );
 
     public static HealthCode SharedAddressAstray { get; } =
@@ -104,6 +107,7 @@ public static partial class HealthCodes
             Such work empties the trash, collects the garbage of buckets, applies their lifecycle rules, and records
             usage. The warning names the daemon, the work and the last error, and the daemon's log has the details.
             Remove the cause. The daemon tries again by itself, within an hour at most, and the warning then ends.
+            A gateway also raises this check when one of its event loops has hung for 30 seconds. Restart that gateway.
             """
         );
 

@@ -119,7 +119,8 @@ public static partial class HealthCodes
             """
             If the monitors and the other OSDs were restored from older copies, only these OSDs have the writes since:
             see [disks that come back older](../operate/damaged-data.md#disks-that-come-back-older). Otherwise stop
-            them, and [replace their disks](../operate/nodes.md#disks). No PG counts as verified meanwhile.
+            them, and [replace their disks](../operate/nodes.md#disks) once all PGs are active without them. No PG
+            counts as verified meanwhile.
             """
         );
 
