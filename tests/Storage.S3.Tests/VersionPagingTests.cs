@@ -54,4 +54,40 @@ public sealed class VersionPagingTests
         Assert.Equal(25, all.Length);
         Assert.Equal(all, seen);
     }
+
+    // A script that keeps each key's first versions would take repeated ones for older, and remove the object.
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task APageThatEndsWithARemovedNullVersionIsFollowedByTheOlderOnesOnly(int newer)
+    {
+        S3World world = await S3World.CreateAsync();
+        using AmazonS3Client client = world.Gateway();
+        await client.PutBucketAsync(Bucket);
+        foreach (
+            (VersionStatus status, int writes) in new[]
+            {
+                (VersionStatus.Enabled, 1),
+                (VersionStatus.Suspended, 1),
+                (VersionStatus.Enabled, newer),
+            }
+        )
+        {
+            await client.SetVersioningAsync(Bucket, status);
+            for (int i = 0; i < writes; i++)
+            {
+                await client.WriteAsync(Bucket, "a");
+            }
+        }
+
+        string oldest = (await client.VersionsAsync(Bucket)).Last().VersionId;
+        var request = new ListVersionsRequest { BucketName = Bucket, MaxKeys = newer + 1 };
+        ListVersionsResponse page = await client.ListVersionsAsync(request);
+        Assert.Equal("null", page.Versions[^1].VersionId);
+        await client.DeleteObjectAsync(Bucket, "a", "null");
+
+        (request.KeyMarker, request.VersionIdMarker) = (page.NextKeyMarker, page.NextVersionIdMarker);
+        Assert.Equal([oldest], (await client.ListVersionsAsync(request)).Versions?.Select(one => one.VersionId));
+    }
 }

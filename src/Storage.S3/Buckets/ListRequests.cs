@@ -183,7 +183,7 @@ internal sealed class ListRequests(Pool pool)
             result,
             "NextVersionIdMarker",
             page.More && page.Objects.Count > 0 && page.Objects[^1].Key == page.Last
-                ? page.Objects[^1].Entry.VersionId ?? VersionId.Null
+                ? VersionId.MarkerOf(page.Objects[^1].Entry, bucket.Settings)
                 : ""
         );
         AddPage(result, query, page, (key, entry) =>
@@ -203,8 +203,8 @@ internal sealed class ListRequests(Pool pool)
         );
     }
 
-    // Where a page that ended with a version goes on. If that was removed meanwhile and its place is not known, the
-    // key's versions are listed once more.
+    // Where a page that ended with a version goes on. If a client names that by another id than the page's marker, and
+    // it was removed meanwhile, its place is not known, and the key's versions are listed once more.
     private async ValueTask<string> PlaceOfAsync(
         BucketRecord bucket,
         string key,

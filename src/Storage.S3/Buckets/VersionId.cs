@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
+using Storage.S3.Settings;
 
 namespace Storage.S3.Buckets;
 
@@ -44,6 +45,11 @@ internal static class VersionId
 
     /// <summary>Where a version stands in the index, once it is not the current object.</summary>
     internal static string PlaceOf(ObjectEntry entry) => entry.VersionId ?? PlaceOf(OrderOf(entry));
+
+    /// <summary>The marker of a page that ends with a version. It tells the place also after that version's removal, so
+    /// the version <c>null</c> gets an id that no version has, unless it is the only one of its key.</summary>
+    internal static string MarkerOf(ObjectEntry entry, BucketSettings settings) =>
+        entry.VersionId ?? (settings.Versioning == VersioningState.Never ? Null : PlaceOf(entry).PadRight(Length, '0'));
 
     internal static long OrderOf(ObjectEntry entry) =>
         entry.Order > 0 ? entry.Order : entry.ModifiedUnixMilliseconds * 1000;
