@@ -43,7 +43,10 @@ public sealed class ShareClientService(ServiceContext context)
         (string owner, ClientRoll roll) = await ReadAsync(info, findsPaths: true, cancellation);
         if (roll.Awaited > 0)
         {
-            caller.Warn($"the share has changed hands, and {roll.Awaited} clients have not come back yet");
+            caller.Warn(
+                $"the share has changed hands, and {roll.Awaited} clients have not come back yet; it stays in use for "
+                    + "them until its grace period ends, usually within a minute"
+            );
         }
 
         if (roll.Omitted > 0)

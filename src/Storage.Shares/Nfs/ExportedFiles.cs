@@ -39,6 +39,10 @@ internal sealed class ExportedFiles(ShareFileSystem live, INfsHost host, MountOp
     public ValueTask<FileResult<ShareFileSystem>> FilesOfAsync(FileHandle handle) =>
         handle.Snapshot == 0 ? new(live) : _snapshots.GetAsync(handle.Snapshot);
 
+    /// <summary>Those of some snapshots that the share no longer had when its header was last read.</summary>
+    public HashSet<ulong> FindRemoved(IEnumerable<ulong> snapshots) =>
+        [.. snapshots.Except(host.Snapshots.Select(one => one.Id))];
+
     /// <summary>Runs an operation that changes nothing on the file system of a handle.</summary>
     /// <param name="handle">The file.</param>
     /// <param name="ofSnapshots">The result for the directory of snapshots, which no file system has.</param>

@@ -98,6 +98,7 @@ public sealed class NfsServer : IRpcPrograms, IDisposable
     /// <param name="passed">The time since the last call in which clients could have been served.</param>
     public void Tick(TimeSpan passed)
     {
+        _four.State.Opens.CloseInRemovedSnapshots();
         _four.State.Tick(passed);
         _machines.Tick(passed);
         _mounts.Tick();

@@ -124,7 +124,7 @@ public sealed record VolumeUse
             Kind = ClientKinds.Share,
             Name = "share",
             Ending = share =>
-                "unmount it on all clients, and wait some seconds until its gateway has closed it ('storage share "
+                "unmount it on all clients, and wait up to a minute until its gateway has closed it ('storage share "
                 + $"clients {share}' lists them, and 'storage share evict {share} CLIENT' ends one that is gone)",
             AfterGrowth = (_, _) => "Its mounts see the new size by themselves.",
             Reconnects = false,

@@ -34,6 +34,33 @@ public sealed class Nfs3Tests
             Assert.Equal(isBelow, expected == NfsStatus.Ok && reply.ReadBytes().SequenceEqual(below));
         });
 
+    // Linux shows them on one device until it has entered them, and diff takes equal numbers for one directory.
+    [Fact]
+    public void TheRootsOfTheShareAndOfItsSnapshotsHaveDifferentNumbers() =>
+        _world.Run(async () =>
+        {
+            const int NumberAt = 52;
+            await _world.Store.CreateSnapshotAsync(Name with { Snapshot = "a" });
+            await _world.Store.CreateSnapshotAsync(Name with { Snapshot = "b" });
+            Nfs4Mount mount = _world.Mount("client");
+            byte[] snapshots = await mount.LookUpAsync(null, ".snapshots");
+            byte[][] roots =
+            [
+                await RootAsync(),
+                await mount.LookUpAsync(snapshots, "a"),
+                await mount.LookUpAsync(snapshots, "b"),
+            ];
+
+            HashSet<ulong> numbers = [];
+            foreach (byte[] root in roots)
+            {
+                XdrReader reply = await CallAsync(Nfs3Procedure.GetAttributes, to => to.WriteOpaque(root));
+                Assert.Equal(0u, reply.ReadUInt32());
+                reply.ReadFixed(NumberAt);
+                Assert.True(numbers.Add(reply.ReadUInt64()));
+            }
+        });
+
     [Fact]
     public void ARepeatedRemovalSucceedsAgainAndANewOneDoesNot() =>
         _world.Run(async () =>

@@ -200,6 +200,32 @@ public sealed class ShareClientTests
         });
 
     [Fact]
+    public void TheOpensInARemovedSnapshotEndAndOthersStay() =>
+        _world.Run(async () =>
+        {
+            Nfs4Mount mount = _world.Mount(Web7, s_seven);
+            await mount.OpenAsync(null, "f");
+            string[] names = ["goes", "stays"];
+            foreach (string name in names)
+            {
+                await _world.Store.CreateSnapshotAsync(Name with { Snapshot = name });
+            }
+
+            byte[] snapshots = await mount.LookUpAsync(null, ".snapshots");
+            foreach (string name in names)
+            {
+                await mount.OpenAsync(await mount.LookUpAsync(snapshots, name), "f", creates: false, access: 1);
+            }
+
+            Assert.Equal(3, Assert.Single((await ListAsync()).Clients).Opens);
+            await _world.Store.RemoveSnapshotAsync(Name with { Snapshot = "goes" });
+            await _world.WaitAsync(TimeSpan.FromSeconds(1));
+            Assert.Single(await mount.ListAsync(snapshots));
+            await _world.WaitAsync(TimeSpan.FromSeconds(1));
+            Assert.Equal(2, Assert.Single((await ListAsync()).Clients).Opens);
+        });
+
+    [Fact]
     public void AGatewayThatDoesNotAnswerIsNamedWithTheMachinesThatItHad() =>
         _world.Run(async () =>
         {

@@ -7,12 +7,13 @@ namespace Storage.Nfs;
 internal static class Nfs3Attributes
 {
     /// <summary>Writes fattr3. Each snapshot is a file system of its own, because its files have the same numbers.
+    /// Linux shows a root that it has not entered yet on the device of the share, so each root has its own number too.
     /// </summary>
     public static void Write(XdrWriter to, long incarnation, ulong snapshot, in Inode file)
     {
         to.Write((int)file.Type).Write(file.Mode).Write(file.Links).Write(file.User).Write(file.Group);
         to.WriteHyper(file.Size).WriteHyper(file.UsedBytes).WriteHyper(file.Device);
-        to.WriteHyper((ulong)incarnation ^ snapshot).WriteHyper(file.Number);
+        to.WriteHyper((ulong)incarnation ^ snapshot).WriteHyper(new FileHandle(snapshot, file.Number).ListedNumber);
         WriteTime(to, file.Accessed);
         WriteTime(to, file.Modified);
         WriteTime(to, file.Changed);

@@ -115,9 +115,10 @@ internal sealed class Nfs3Queries(ExportedFiles files)
 
         Nfs3Attributes.Write(reply.Write(true), files.Incarnation, directory.Snapshot, own.Value);
         int start = reply.WriteHyper(0).Length;
+        FileHandle parent = directory with { File = Math.Max(Inode.RootNumber, own.Value.Parent) };
         bool hasRoom =
-            (cookie >= 1 || TryWrite([(byte)'.'], 1, directory.File, null))
-            && (cookie >= 2 || TryWrite([.. ".."u8], 2, Math.Max(Inode.RootNumber, own.Value.Parent), null));
+            (cookie >= 1 || TryWrite([(byte)'.'], 1, directory.ListedNumber, null))
+            && (cookie >= 2 || TryWrite([.. ".."u8], 2, parent.ListedNumber, null));
         FileResult<bool> listed = await files.ListAsync(call.Caller, directory, cookie, entry =>
             hasRoom
             && TryWrite(

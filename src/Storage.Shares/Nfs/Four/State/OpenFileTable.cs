@@ -19,6 +19,7 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, State
     private const int BytesOfState = 400; // without the name of its owner
 
     private readonly Dictionary<FileHandle, OpenFile> _open = [];
+    private readonly Dictionary<ulong, int> _openInSnapshots = [];
     private ulong _lastNumber;
 
     /// <summary>An estimate of the states' memory, without their ranges.</summary>
@@ -57,6 +58,7 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, State
         else
         {
             _open.Add(handle, file = new OpenFile(handle));
+            CountOpenFile(handle, 1);
         }
 
         return Find(handle, client, owner) ?? Add(new OpenState(client, file, owner), file.Opens);
@@ -76,6 +78,7 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, State
         {
             Invariant.Holds(file.LockedRanges == 0); // no lock outlives its open
             _open.Remove(file.Handle);
+            CountOpenFile(file.Handle, -1);
             files.Release(file.Handle);
         }
     }
@@ -93,6 +96,31 @@ internal sealed class OpenFileTable(ExportedFiles files, StateWaits waits, State
         client.States.Values.OfType<OpenState>().ToList().ForEach(Close);
         Invariant.Holds(client.States.Count == 0);
         Invariant.Holds(client.Ranges == 0);
+    }
+
+    /// <summary>Ends the opens in snapshots that were removed. Linux asks for a file's attributes before it closes it,
+    /// and gives up when the handle is stale. Those opens would keep the share in use.</summary>
+    public void CloseInRemovedSnapshots()
+    {
+        if (_openInSnapshots.Count > 0 && files.FindRemoved(_openInSnapshots.Keys) is { Count: > 0 } removed)
+        {
+            _open
+                .Values.Where(file => removed.Contains(file.Handle.Snapshot))
+                .SelectMany(file => file.Opens)
+                .ToList()
+                .ForEach(Close);
+        }
+    }
+
+    private void CountOpenFile(FileHandle handle, int change)
+    {
+        if (
+            handle.Snapshot != 0
+            && (_openInSnapshots[handle.Snapshot] = _openInSnapshots.GetValueOrDefault(handle.Snapshot) + change) == 0
+        )
+        {
+            _openInSnapshots.Remove(handle.Snapshot);
+        }
     }
 
     // A client gets no new state before it has said that it has reclaimed all.
