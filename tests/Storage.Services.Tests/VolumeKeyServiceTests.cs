@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Storage.Block;
+using Storage.Coding;
 using Storage.Contracts;
 using Storage.Gateway;
 using Storage.Luks;
@@ -42,6 +43,46 @@ public sealed class VolumeKeyServiceTests
             Assert.Empty((await Keys.RemoveAsync(new() { Volume = Disk, Slot = 0 }, tenant, default)).RemovedSlots);
             await FailsAsync(ErrorCode.Invalid, Keys.RemoveAsync(new() { Volume = Disk }, tenant, default));
             Assert.Equal([1], (await Keys.ListAsync(new() { Volume = Disk }, tenant, default)).Slots);
+        });
+
+    [Trait("Length", "long")]
+    [Fact]
+    public void ARotationAndARollbackSayThatSnapshotsKeepTheFormerPassphrase() =>
+        _world.Run(async () =>
+        {
+            List<string> told = [];
+            Caller tenant = await CreateAsync(ServiceWorld.CheapKey) with { Warn = told.Add };
+            await _world.Store.CreateSnapshotAsync(VolumeWorld.Name($"{Disk}@before"));
+            var rotate = new AddKeyRequest
+            {
+                Volume = Disk,
+                Passphrase = s_old,
+                NewPassphrase = s_new,
+                Replace = true,
+            };
+            await Keys.AddAsync(rotate, tenant, default);
+            Assert.Contains("keep the former passphrase", Assert.Single(told));
+            await _world.Store.CreateSnapshotAsync(VolumeWorld.Name($"{Disk}@after"));
+
+            Caller cautious = tenant with { Announce = outage => throw new OperatorException(outage.Effects[0]) };
+            await RollBackAsync("after", cautious);
+            await Assert.ThrowsAsync<OperatorException>(() => RollBackAsync("before", cautious));
+            Assert.True(await Keys.OpensAsync(Disk, s_new, tenant, default));
+
+            await RollBackAsync("before", tenant);
+            Assert.Contains("only with the passphrases that it had at snapshot before", told[^1]);
+            Assert.True(await Keys.OpensAsync(Disk, s_old, tenant, default));
+
+            Task RollBackAsync(string snapshot, Caller caller)
+            {
+                ClusterServices services = _world.NewServices();
+                return services.Jobs.RunAsync(
+                    services.Rollback,
+                    new() { Snapshot = $"{Disk}@{snapshot}" },
+                    caller,
+                    default
+                );
+            }
         });
 
     [Fact]

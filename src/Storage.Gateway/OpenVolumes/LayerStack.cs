@@ -155,6 +155,11 @@ internal sealed class LayerStack(
                     VolumeProblem.Invalid,
                     $"volume {name} is encrypted, and the passphrase that "
                         + $"{(isGiven ? "was given" : "this gateway has")} for it is not the right one"
+                        + (
+                            volume.Info.Snapshot is { } snapshot
+                                ? $" for its snapshot {snapshot.Name}, which has the passphrases of its time"
+                                : ""
+                        )
                         + PassphraseForms.Tried
                 )
                 {

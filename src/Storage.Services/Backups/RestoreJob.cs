@@ -78,6 +78,14 @@ public sealed class RestoreJob(ServiceContext context) : JobKind<RestoreBackupRe
             await context.Dependents.SettleAsync(change, run.Caller, cancellation);
         }
 
+        if (volume.DataOffset > 0)
+        {
+            run.Caller.Warn(
+                $"volume {volume.Name} is encrypted, so gateways need the passphrase from the time of the backup under "
+                    + "that name"
+            );
+        }
+
         if (volume.IsShare)
         {
             await new RestoredShare(context, run.Caller, volume, cancellation).ServeAsync(original, work.Content!);

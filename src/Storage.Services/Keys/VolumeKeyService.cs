@@ -189,6 +189,10 @@ public sealed class VolumeKeyService(ServiceContext context)
                 context.Store.Passphrases.ApplyAsync(change, cancellation).AsTask()
             );
             result.RemovedSlots.Add(removed);
+            if (removed.Count > 0)
+            {
+                await FormerPassphrases.WarnAfterRemovalAsync(context.Store, change.Volume, caller, cancellation);
+            }
         }
 
         return result;

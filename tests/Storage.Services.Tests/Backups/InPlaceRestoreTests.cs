@@ -252,6 +252,9 @@ public sealed class InPlaceRestoreTests : IDisposable
             Assert.Empty((await RestoreAsync("pool/disk")).Warnings);
             Assert.Equal((false, true), (await OpensAsync("pool/disk", first), await OpensAsync("pool/disk", second)));
 
+            Job copy = await _world.RestoreAsync("pool/disk", "pool/copy");
+            Assert.Contains("passphrase from the time of the backup", Assert.Single(copy.Warnings));
+
             Job other = await RestoreAsync("pool/disk", "pool/other");
             Assert.Contains("passphrases of the backup", Assert.Single(other.Warnings));
             Assert.True(await OpensAsync("pool/other", first));

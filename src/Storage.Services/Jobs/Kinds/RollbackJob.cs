@@ -49,6 +49,7 @@ public sealed class RollbackJob(ServiceContext context) : JobKind<RollBackVolume
             cancellation
         );
         VolumeRollbacks.RefuseRollback(volume, snapshot!);
+        await FormerPassphrases.BeforeRollbackAsync(context, volume, snapshot!, caller, cancellation);
         return new RollbackState
         {
             Volume = VolumeReferences.Of(volume),
