@@ -208,6 +208,39 @@ public sealed class VolumeServiceTests
         });
 
     [Fact]
+    public void NamesakesInTheTrashAreNamedAsRequestsTakeThem() =>
+        _world.Run(async () =>
+        {
+            foreach (long number in (long[])[7, 8])
+            {
+                await _world.CreateAsync("fast/a", number);
+                await Services.Volumes.RemoveAsync(new() { Volume = "fast/a" }, s_self, default);
+            }
+
+            ServiceException refusal = await Assert.ThrowsAsync<ServiceException>(() => RestoreAsync("fast/a"));
+            await RestoreAsync(refusal.Message.Split('(', ',')[1]);
+            Assert.Equal(8, await _world.ReadAsync("fast/a"));
+
+            Task RestoreAsync(string name) => Services.Trash.RestoreAsync(new() { Volume = name }, s_self, default);
+        });
+
+    [Fact]
+    public void AMovedVolumeSaysSoUntilItNeedsItsOldPoolNoMore() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("a", 7);
+            var target = VolumeWorld.Name("fast/a");
+            var moved = await _world.Store.Mover.RelocateAsync(
+                await _world.Store.GetAsync(VolumeWorld.Name("a")),
+                target,
+                default
+            );
+            Assert.True((await GetAsync("fast/a")).MoveUnfinished);
+            await _world.Store.Flattener.FlattenAsync(moved, null, default);
+            Assert.False((await GetAsync("fast/a")).MoveUnfinished);
+        });
+
+    [Fact]
     public void AnIdentifierFollowsItsVolumeAndNeverHitsTheNextOwnerOfTheName() =>
         _world.Run(async () =>
         {

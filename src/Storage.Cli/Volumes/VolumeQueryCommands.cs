@@ -175,6 +175,11 @@ internal static class VolumeQueryCommands
             yield return $"  clone of:     {volume.Parent}{(volume.ParentRemoved ? " (removed)" : "")}";
         }
 
+        if (volume.MoveUnfinished)
+        {
+            yield return "  move:         not finished; it still needs its old pool (see 'storage job ls')";
+        }
+
         string? state =
             volume.HasMovedTo ? $"moved to:     {volume.MovedTo}"
             : volume is { MirrorCopy: true, Removing: false } ? "a mirror's copy"

@@ -19,7 +19,10 @@ internal static class VolumeTrashCommands
         );
 
     private static Argument<string> Name() =>
-        new("VOLUME") { Description = "The name that it had, or its id; POOL/NAME for another pool than 'volumes'." };
+        new("VOLUME")
+        {
+            Description = "The name that it had, or its id; POOL/NAME or POOL/ID outside of the pool 'volumes'.",
+        };
 
     private static Option<string> Pool() =>
         new("--pool") { Description = "The pool.", DefaultValueFactory = _ => VolumeName.DefaultPool };

@@ -183,7 +183,7 @@ public sealed class TrashService(ServiceContext context)
             throw new ServiceException(
                 ErrorCode.Refused,
                 $"{found.Length} removed volumes were called {wanted}: name the one by its id "
-                    + $"({string.Join(", ", found.Select(volume => volume.Id))})."
+                    + $"({string.Join(", ", found.Select(volume => volume.Name with { Name = volume.Id }))})."
             );
         }
 

@@ -273,7 +273,8 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
         if (await KeepLockAsync(VolumeSample.ComputeAsync(open, cancellation).AsTask()) != sample)
         {
             throw Refusal(
-                $"snapshot {open.Info.Name} has other content than the snapshot {from} that the stream builds on: "
+                $"snapshot {open.Info.Name with { Snapshot = open.Info.Snapshot?.Name }} has other content than the "
+                    + $"snapshot {from} that the stream builds on: "
                     + "use an older snapshot that both volumes share, or import all data into a new volume"
             );
         }
