@@ -376,7 +376,7 @@ public static class KnownSettings
             WebServer(),
             "",
             "where people reach S3, for [links and the page of keys](../use/own-pages.md#for-administrators)",
-            "Without a load balancer, the address of a running gateway serves."
+            "Without a load balancer, set it to a gateway's address."
         );
 
     public static Setting<string> Region { get; } =
