@@ -91,6 +91,34 @@ public sealed class RemoteReplicaTests : IAsyncLifetime
         Assert.Equal(("GOVERNANCE", 9, true), await _there.LocksAsync(Target, "k"));
     }
 
+    // The versions here are dated a minute back, as if this site had been away since.
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task ALateVersionDoesNotHideWhatAClientHasWrittenThereSince(bool isMarker)
+    {
+        var past = new TestClock(TimeSpan.FromMinutes(-1), 1);
+        using AmazonS3Client before = _world.ClientOf(
+            new S3Gateway(_world.Cluster, _world.Options, past, NullLogger.Instance)
+        );
+        await (isMarker ? before.DeleteObjectAsync(Source, "k") : (Task)before.WriteAsync(Source, "k", 10));
+        await before.WriteAsync(Source, "twice", 11);
+        await before.WriteAsync(Source, "twice", 12);
+        string theirs = await _there.WriteAsync(Target, "k", 20);
+        await ReplicateAsync();
+
+        Assert.Equal(theirs, (await _there.GetObjectMetadataAsync(Target, "k")).VersionId);
+        Assert.Equal(12, (await _there.GetObjectMetadataAsync(Target, "twice")).ContentLength);
+        if (!isMarker)
+        {
+            Assert.Equal("FAILED", await _here.StatusAsync(Source, "k"));
+        }
+
+        await _here.WriteAsync(Source, "k", 30);
+        await ReplicateAsync();
+        Assert.Equal(30, (await _there.GetObjectMetadataAsync(Target, "k")).ContentLength);
+    }
+
     [Fact]
     public async Task TheSameBytesWrittenAgainAreAnotherVersionThere()
     {

@@ -16,6 +16,9 @@ internal sealed class RemoteCopy(Dictionary<string, string> headers)
     // AWS's limit. A copy that would exceed it goes without the mark, and may then be made twice after a crash.
     private const int MostMetadataBytes = 2048;
 
+    // Both dates have whole seconds, and servers renew theirs only once a second.
+    private static readonly TimeSpan s_roughness = TimeSpan.FromSeconds(2);
+
     /// <summary>Its id there; null if the bucket keeps no versions.</summary>
     internal string? VersionId => Header(ObjectLookup.VersionHeader) is not (null or "null") and var id ? id : null;
 
@@ -72,11 +75,19 @@ internal sealed class RemoteCopy(Dictionary<string, string> headers)
                 .Select(one => (one.Key, one.Value)),
         ];
         (string Name, string Value)[] marked = [.. own, (SourceHeader, entry.VersionId!)];
-        int bytes = marked
-            .Where(one => one.Name.StartsWith(HeaderText.Metadata, StringComparison.Ordinal))
-            .Sum(one => one.Name.Length + Encoding.UTF8.GetByteCount(one.Value));
-        return bytes <= MostMetadataBytes ? marked : own;
+        return FitsMetadata(marked) ? marked : own;
     }
+
+    /// <summary>Whether a client of that store has written it, with other content, after a version was made here. Each
+    /// store's clock tells only an age.</summary>
+    /// <param name="entry">The version.</param>
+    /// <param name="askedAt">A time before the request, by this cluster's clock.</param>
+    internal bool IsNewerWriteThan(ObjectEntry entry, DateTimeOffset askedAt) =>
+        !MayBeReplica(entry)
+        && (entry.IsMarker || ETag != entry.ETag)
+        && Conditions.Date(Header("Last-Modified") ?? "") is { } written
+        && (Conditions.Date(Header("Date") ?? "") ?? askedAt) - written + s_roughness
+            < askedAt - DateTimeOffset.FromUnixTimeMilliseconds(entry.ModifiedUnixMilliseconds);
 
     /// <summary>Whether it bears the mark of a version.</summary>
     internal bool IsOf(ObjectEntry entry) => Header(SourceHeader) == entry.VersionId;
@@ -100,6 +111,18 @@ internal sealed class RemoteCopy(Dictionary<string, string> headers)
             && ETag[..32].All(char.IsAsciiHexDigit);
         return HasSizeOf(entry) && (!isChecksum || ETag.Equals(etag, StringComparison.OrdinalIgnoreCase));
     }
+
+    private static bool FitsMetadata(IEnumerable<(string Name, string Value)> all) =>
+        all.Where(one => one.Name.StartsWith(HeaderText.Metadata, StringComparison.OrdinalIgnoreCase))
+            .Sum(one => one.Name.Length + Encoding.UTF8.GetByteCount(one.Value)) <= MostMetadataBytes;
+
+    // The copy of an older version may arrive after the next one was made. Not every store tells the status, and a copy
+    // with much metadata has no mark.
+    private bool MayBeReplica(ObjectEntry entry) =>
+        Header(RemoteReplicas.StatusHeader) is { } status
+            ? status == RemoteReplicas.Replica
+            : Header(SourceHeader) is not null
+                || !FitsMetadata([.. headers.Select(one => (one.Key, one.Value)), (SourceHeader, entry.VersionId!)]);
 
     private bool HasSizeOf(ObjectEntry entry) =>
         Header("Content-Length") is not { } length || length == $"{entry.Size}";

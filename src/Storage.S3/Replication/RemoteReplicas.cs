@@ -67,12 +67,11 @@ internal sealed class RemoteReplicas(RemoteStores stores, ObjectData data, Clust
         await _versioning.ExpectAsync(store.BucketOf(place.Bucket), cancellation);
         var bucket = new RemoteBucket(store.BucketOf(place.Bucket), time);
         ReplicaReceipt? earlier = ReplicaReceipt.Of(entry, place);
-        RemoteCopy? copy = entry.IsMarker
-            ? null
-            : await RemoteCopy.FindAsync(bucket, key, earlier?.VersionId, cancellation);
-        bool isThere = copy is not null && (earlier?.VersionId is not null || copy.IsOf(entry));
+        DateTimeOffset askedAt = time.GetUtcNow();
+        RemoteCopy? copy = await RemoteCopy.FindAsync(bucket, key, earlier?.VersionId, cancellation);
+        bool isThere = copy is not null && !entry.IsMarker && (earlier?.VersionId is not null || copy.IsOf(entry));
         var receipt = new ReplicaReceipt(place.ToString());
-        if (!isThere && await isOvertaken())
+        if (!isThere && (copy?.IsNewerWriteThan(entry, askedAt) == true || await isOvertaken()))
         {
             return new Delivery(receipt with { IsFailed = true });
         }
