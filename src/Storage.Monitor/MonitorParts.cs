@@ -107,7 +107,7 @@ internal sealed class MonitorParts
         new GatewayAdminVerbs(leader).AddTo(verbs);
         new DiskVerbs(leader).AddTo(verbs);
         new DiskKeyVerbs(leader, context.State).AddTo(verbs);
-        new StretchVerbs(leader, links).AddTo(verbs);
+        new StretchVerbs(leader, links, () => context.Loop.Now).AddTo(verbs);
         new PgOrderVerbs(context, OsdRequests, new StoreScrubOrders(context, OsdRequests, Scrubs)).AddTo(verbs);
         new OsdOrderVerbs(context, OsdRequests).AddTo(verbs);
         new MonitorVerbs(context, Roster, Sessions, Driver, Status).AddTo(verbs);

@@ -83,7 +83,7 @@ internal sealed class CoreHarness
         new Disks.DiskVerbs(Leader).AddTo(_verbs);
         new Disks.DiskKeyVerbs(Leader, State).AddTo(_verbs);
         new Logins.LoginVerbs(Leader, State, () => Logins.ProviderHealth.None).AddTo(_verbs);
-        new Sites.StretchVerbs(Leader, new Sites.Connectivity(1, () => Now)).AddTo(_verbs);
+        new Sites.StretchVerbs(Leader, new Sites.Connectivity(1, () => Now), () => Now).AddTo(_verbs);
         Leader.Start(Now, "mon.a leads");
         Settle();
         return Leader;

@@ -101,6 +101,24 @@ public sealed partial class StretchSimulationTests : IDisposable
     }
 
     [Fact]
+    public void TheStatusCountsThePgsThatWaitForTheSiteWithTheNewestWrites()
+    {
+        _probe.Start();
+        LoseSite(1);
+        AssertServes();
+        Assert.Equal(0u, Status().PgsDown);
+
+        Array.ForEach(SiteLayout.DaemonsAt(_cluster, 0), node => node.Crash(power: true));
+        Array.ForEach(SiteLayout.DaemonsAt(_cluster, 1), node => node.Start());
+        _cluster.Await(() => Map.Stretch!.Lost == "east", s_patience, "the west did not go on");
+        Assert.Equal(0, CountServing());
+        Assert.Equal(("alone", "west", (uint)Groups), (Status().State, Status().Ahead, Status().PgsDown));
+
+        StretchStatusReply Status() =>
+            _cluster.Command("StretchStatus", new StatusRequest(), StretchStatusReply.Parser);
+    }
+
+    [Fact]
     public void TheLinkMayBeLost()
     {
         _probe.Start();

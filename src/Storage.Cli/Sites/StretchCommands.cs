@@ -109,6 +109,10 @@ internal static class StretchCommands
                         "both: every write is at both sites, except in the pools that a site cannot hold: "
                             + $"{string.Join(", ", status.PoolsAtOneSite)}; see 'storage health'",
                     "both" => "both: every write is at both sites",
+                    "alone" when status.PgsDown > 0 =>
+                        $"alone: only {status.Ahead} is in use, but {status.PgsDown} PGs do not serve, because their "
+                            + "newest writes may be only at the other site: bring that site back, and see "
+                            + "'storage health'",
                     "alone" => $"alone: writes are at {status.Ahead} only",
                     "filling" => "filling: not all data is at both sites yet",
                     _ => "off: the cluster is not stretched",

@@ -9,7 +9,7 @@ using PoolInfo = Storage.Cluster.PoolInfo;
 namespace Storage.Monitor.Sites;
 
 /// <summary>The admin API's methods that stretch a cluster over two sites.</summary>
-internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
+internal sealed class StretchVerbs(MapLeader leader, Connectivity links, Func<TimeSpan> clock)
 {
     private const double UsualMilliseconds = 10;
     private const double TiebreakerMilliseconds = 100;
@@ -250,6 +250,10 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
                 Tiebreaker = Tiebreakers.NameOf(map, stretch),
                 OnSiteLoss = stretch.Protects ? "protect" : "pause",
                 PoolsAtOneSite = { Pools.SiteRoom.FindStranded(map) },
+                PgsDown = (uint)
+                    leader
+                        .Statistics.Views(map.WithoutTrash, clock(), leader.Policy.StaleAfter)
+                        .Count(view => view.Is("down") || view.Is("incomplete")),
                 RoundTripMs = links.RoundTrip(map, stretch, stretch.Sites[0], stretch.Sites[1])?.TotalMilliseconds ?? 0,
                 Sites =
                 {

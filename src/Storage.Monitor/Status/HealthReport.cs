@@ -222,6 +222,12 @@ public static class HealthReport
             $"{string.Join(',', names)} flag(s) set",
             [.. names.Select(name => $"flag {name} is set")],
             "run 'storage osd unset FLAG' when the maintenance is over"
+                + (
+                    names.Contains("nodown")
+                        ? ", and 'storage osd unset nodown' at once if clients wait: nothing goes on without a failed "
+                            + "OSD or site meanwhile"
+                        : ""
+                )
         );
     }
 

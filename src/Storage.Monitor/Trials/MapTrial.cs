@@ -31,7 +31,7 @@ public sealed class MapTrial
         var quorum = new QuorumView([], [], "", 0, TimeSpan.Zero);
         MapVerbs.AddTo(_verbs, _leader, () => TimeSpan.Zero, () => quorum, new Random(0));
         new Disks.DiskVerbs(_leader).AddTo(_verbs);
-        new StretchVerbs(_leader, new Connectivity(0, () => TimeSpan.Zero)).AddTo(_verbs);
+        new StretchVerbs(_leader, new Connectivity(0, () => TimeSpan.Zero), () => TimeSpan.Zero).AddTo(_verbs);
         FigureReport.Restore(figures, Map, _leader.Statistics);
     }
 

@@ -34,8 +34,8 @@ internal sealed class PromiseCheck(TrialChange change, Rehearsal result)
         if (pool.SurvivedLosses < before.SurvivedLosses)
         {
             result.BrokenGuarantees.Add(
-                $"Pool {row.Name} would survive the loss of {pool.SurvivedLosses} of a PG's OSDs, and now survives "
-                    + $"that of {before.SurvivedLosses}."
+                $"Pool {row.Name} would survive the loss of {pool.SurvivedLosses} of a PG's OSDs, and by its "
+                    + $"present settings survives that of {before.SurvivedLosses}."
             );
         }
 
