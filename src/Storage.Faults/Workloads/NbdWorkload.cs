@@ -95,7 +95,8 @@ internal sealed class NbdWorkload : IAsyncDisposable
                     break;
                 }
 
-                if (_clock.Now - start > patience)
+                // After one loss the verdict stands, and waiting for each further one could take hours.
+                if (_clock.Now - start > patience || unreadable.Count > 0)
                 {
                     unreadable.Add(
                         string.Create(CultureInfo.InvariantCulture, $"blocks {block} to {block + count - 1}: {error}")

@@ -74,7 +74,8 @@ internal sealed class S3Workload : IAsyncDisposable
                     break;
                 }
 
-                if (_clock.Now - start > patience)
+                // After one loss the verdict stands, and waiting for each further one could take hours.
+                if (_clock.Now - start > patience || unreadable.Count > 0)
                 {
                     unreadable.Add($"{(key.Length == 0 ? "the list of keys" : key)}: {done.Error}");
                     break;

@@ -133,7 +133,7 @@ class RealReceivers(HostsCase):
             f"--mail plain@{NAME} --smtp {NAME} --smtp-user ann --secret-file wrong": "Authentication failed",
             f"--mail plain@{NAME} --smtp {NAME} --tls none": "STARTTLS",
             f"--mail plain@{NAME} --smtp other.test": "certificate",
-            f"--mail gone@{NAME} --smtp {NAME}": f"refuses gone@{NAME} with 550",
+            f"--mail gone@{NAME} --smtp {NAME}": f"answers 550: gone@{NAME}",
         }.items():
             self.on(1, f"storage notify add faulty {options}")
             self.refused(1, "storage notify test faulty", why)

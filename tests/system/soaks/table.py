@@ -190,7 +190,7 @@ def soaks(seed: int) -> list[Soak]:
             "incidents",
             "[BUG…]",
             "Planted bugs meet faults in a real cluster, and 'simulate --incident' finds them.",
-            [Run(6)],
+            [Run(15)],
             [disk(4)],
         ),
         Soak(
