@@ -111,6 +111,16 @@ public sealed class IdentityFolder
         File.Delete(PathOf(NextKeyName));
     }
 
+    /// <summary>Tries whether the folder can take another file of the identity's size.</summary>
+    /// <exception cref="IOException">It cannot, as on a full disk.</exception>
+    public void ExpectRoom()
+    {
+        const string TrialName = "identity.trial";
+        using IDisposable alone = WholeFile.Hold(Folder);
+        Write(TrialName, new string('x', 4096));
+        File.Delete(PathOf(TrialName));
+    }
+
     /// <summary>Takes a new certificate, unless the key was rotated meanwhile. Durable.</summary>
     /// <param name="certificate">DER.</param>
     /// <param name="trust">The authorities that the cluster trusted when it made the certificate; null if the first one

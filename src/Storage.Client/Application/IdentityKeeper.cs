@@ -71,6 +71,9 @@ public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<str
             PublicKey = ByteString.CopyFrom(own.Certificate.PublicKey.ExportSubjectPublicKeyInfo()),
             Addresses = { addresses },
         };
+
+        // Health goes by the last certificate that was made, so none is asked for that cannot be stored.
+        identity.ExpectRoom();
         using AdminClient admin = Connect();
         CertificateReply reply = await admin
             .AuthRenewAsync(request, cancellationToken: cancellation)
@@ -118,7 +121,7 @@ public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<str
             return;
         }
 
-        // It rests so that a clock that is far ahead, or a disk that is full, does not make an epoch every second. A
+        // It rests so that a clock that is far ahead does not make an epoch every second. A
         // step that it has not followed yet ends the rest.
         ClusterSecurity security = Map()?.Security ?? ClusterSecurity.None;
         bool isBehind = AuthoritySteps.IsBehind(own, security);

@@ -38,6 +38,21 @@ public sealed class DaemonIdentityFileTests : IDisposable
     }
 
     [Fact]
+    public async Task NoCertificateIsAskedForThatTheFolderCannotTake()
+    {
+        Certify();
+        await using var keeper = new Client.IdentityKeeper(
+            new IdentityFolder(_osd),
+            () => throw new InvalidOperationException("the monitors were asked"),
+            null
+        );
+        await Assert.ThrowsAsync<InvalidOperationException>(() => keeper.RenewAsync([], default));
+
+        Directory.Delete(_osd, recursive: true);
+        await Assert.ThrowsAnyAsync<IOException>(() => keeper.RenewAsync([], default));
+    }
+
+    [Fact]
     public void AStartWithoutAQuorumIsToldOnlyOfADaemonWhoseIdentityDoesNotWork()
     {
         Assert.True(IsTold(StatusCode.Unavailable));
