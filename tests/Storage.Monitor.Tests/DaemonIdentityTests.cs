@@ -10,7 +10,7 @@ namespace Storage.Monitor.Tests;
 /// <summary>The identities that nodes give their OSDs and gateways.</summary>
 public sealed class DaemonIdentityTests
 {
-    private readonly CoreHarness _core = new(osds: 2);
+    private readonly CoreHarness _core = new(osds: 2, hosts: 2);
 
     public DaemonIdentityTests()
     {
@@ -57,6 +57,32 @@ public sealed class DaemonIdentityTests
         Assert.Equal(first.PublicKey, ((CertificateReply)Do("DaemonCertify", again)).PublicKey);
         Do("AuthRemove", new AuthNameRequest { Name = "s3.a" });
         Assert.Equal(again.PublicKey, ((CertificateReply)Do("DaemonCertify", again)).PublicKey);
+    }
+
+    [Fact]
+    public void AFormerDiskDoesNotTakeTheIdentityOfTheOsdThatHasItsNumber()
+    {
+        DaemonCertifyRequest own = Request("node.a", "osd"),
+            former = Request("node.b", "osd");
+        (own.Store, former.Store) = ($"{_core.Osd(0).Uuid}", "5f0c21aa-0000-4000-8000-000000000001");
+        Do("DaemonCertify", own);
+        Refused("osd.0 is another disk now", "DaemonCertify", former);
+        _core.Leader.HandleStopping(new OsdId(0), _core.Osd(0).Instance);
+        _core.Settle();
+        Refused("osd.0 is another disk now", "DaemonCertify", former);
+
+        former.Store = own.Store;
+        Do("DaemonCertify", former);
+        Assert.Equal("node.b", Entities["osd.0"].Node);
+    }
+
+    [Fact]
+    public void ANodeWhoseOsdsLieUnderAnotherHostsNameIsNotTakenForOneWithoutOsds()
+    {
+        Do("DaemonCertify", Request("node.a", "osd"));
+        Refused("rename-bucket host0 a'", "MaintenanceEnter", new MaintenanceEnterRequest { Name = "a" });
+        Refused("rename-bucket host0 a'", "NodeDrain", new NodeDrainRequest { Name = "a" });
+        Do("MaintenanceEnter", new MaintenanceEnterRequest { Name = "b" });
     }
 
     [Fact]

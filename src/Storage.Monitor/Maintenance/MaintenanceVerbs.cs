@@ -25,6 +25,7 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
         verbs.Change<NodeDrainRequest>("NodeDrain", (request, reply) => Change(reply, draft =>
             {
                 RequireHost(draft.Base, request.Name);
+                RefuseRenamed(draft.Base, request.Name);
                 return HostDrains.Change(draft, request);
             }));
         verbs.Order<ShutdownBeginRequest>("ShutdownBegin", (_, reply) =>
@@ -43,6 +44,25 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
             throw new RefusedException(
                 RefusalReason.NotFound,
                 $"there is no host '{host}'; 'storage node ls' lists them"
+            );
+        }
+    }
+
+    // Its OSDs would be neither judged nor stopped, and the command would say that the machine can be switched off.
+    private static void RefuseRenamed(ClusterMap map, string host)
+    {
+        string? bucket = map
+            .Osds.Where(osd =>
+                osd.IsUp && map.Security.Entities.GetValueOrDefault($"{osd.Id}")?.Node == Entity.NodePrefix + host
+            )
+            .Select(osd => map.Crush.GetFailureDomain(osd.Id.Value, "host"))
+            .FirstOrDefault(other => other is not null && other != host);
+        if (bucket is not null && HostDaemons.Of(map, host).Osds.Count == 0)
+        {
+            throw new RefusedException(
+                RefusalReason.NotAllowedNow,
+                $"the OSDs of node {host} are in the host {bucket} of the CRUSH map: name that host, or run 'storage "
+                    + $"crush rename-bucket {bucket} {host}' first"
             );
         }
     }
@@ -88,6 +108,7 @@ internal sealed class MaintenanceVerbs(MapLeader leader, Func<QuorumView> quorum
         }
 
         RequireHost(map, host);
+        RefuseRenamed(map, host);
         var forecast = new MaintenanceForecast(map, Views(map), quorum(), host);
         PoolInfo[] lowered = request.LowerMinSize ? forecast.Lowerable : [];
         if (!request.LetClientsWait && forecast.FindHarm(lowered) is { } harm)

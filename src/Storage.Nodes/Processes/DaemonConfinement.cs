@@ -4,6 +4,7 @@ using Storage.Coding;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Machine;
+using Storage.Machine.Disks;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
@@ -106,7 +107,12 @@ internal sealed class DaemonConfinement(ClusterFile cluster, string role, string
     private void Certify()
     {
         using AdminClient admin = cluster.ConnectAdmin(s_briefly);
-        var request = new DaemonCertifyRequest { Role = role, Osd = role == "osd" ? OsdNumber() : 0 };
+        var request = new DaemonCertifyRequest { Role = role };
+        if (role == "osd")
+        {
+            (request.Osd, request.Store) = (OsdNumber(), OsdDisk.IdOf(folder)?.ToString() ?? "");
+        }
+
         DaemonIdentity.Certify(NodeIdentity, folder, request, whole =>
             admin.DaemonCertifyAsync(whole).ResponseAsync.GetAwaiter().GetResult()
         );

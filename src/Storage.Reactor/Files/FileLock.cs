@@ -7,8 +7,8 @@ public static unsafe class FileLock
 {
     /// <summary>What to tell of a device that is busy (EBUSY), behind its path.</summary>
     public const string WhyBusy =
-        ", which is in use: by an OSD that runs ('storage daemon stop' ends it), or as a file system, swap space or "
-        + "part of a RAID or of LVM (lsblk shows that)";
+        ", which is in use: by an OSD ('storage daemon stop' ends it, and 'storage osd deactivate' lets go of its "
+        + "disk), or as a file system, swap space or part of a RAID or of LVM (lsblk shows that)";
 
     private const int ExclusiveNow = 2 | 4;
     private const nuint GetSize = 0x80081272; // BLKGETSIZE64: only block devices answer

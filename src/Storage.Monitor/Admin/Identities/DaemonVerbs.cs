@@ -37,6 +37,7 @@ internal sealed class DaemonVerbs(MapLeader leader)
         Entity node = Find(draft.Security, request.Node);
         string name = node.Rights.IsNode ? NameOf(draft, request) : throw Invalid($"{node.Name} is no node");
         Entity? known = draft.Security.Entities.GetValueOrDefault(name);
+        RefuseFormerStore(draft, request);
         RefuseTaken(draft, request, known);
         if (known?.Node == node.Name && known.Keys[0] == Entity.FingerprintOf(request.HeldKey.Span))
         {
@@ -65,6 +66,24 @@ internal sealed class DaemonVerbs(MapLeader leader)
             "osd" => throw new RefusedException(RefusalReason.NotFound, $"there is no osd.{request.Osd}"),
             _ => throw Invalid("a daemon's role is osd, nbd or s3"),
         };
+
+    // It would take the identity from the OSD that has its number now.
+    private static void RefuseFormerStore(MapDraft draft, DaemonCertifyRequest request)
+    {
+        if (
+            request.Role == "osd"
+            && Guid.TryParse(request.Store, out Guid store)
+            && draft.FindOsd(new OsdId(request.Osd))!.Uuid != store
+        )
+        {
+            throw new RefusedException(
+                RefusalReason.AlreadyExists,
+                $"osd.{request.Osd} is another disk now, so this one was purged or replaced, and cannot join: run "
+                    + $"'storage osd deactivate {request.Osd}' on this node, and 'storage osd add DEVICE --wipe' to "
+                    + "use the disk again"
+            );
+        }
+    }
 
     private static void RefuseTaken(MapDraft draft, DaemonCertifyRequest request, Entity? known)
     {
