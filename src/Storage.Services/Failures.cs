@@ -38,7 +38,9 @@ public static class Failures
                     + "start' on their nodes; 'storage mon status' says which they are.",
             RpcException { StatusCode: StatusCode.Unavailable } rpc =>
                 $"no monitor serves requests: {rpc.Status.Detail}. Is the cluster running (storage daemon ls), and a "
-                    + "majority of its monitors? A secure cluster hangs up on whoever has no identity.",
+                    + "majority of its monitors? A secure cluster hangs up on whoever has no identity. If the "
+                    + "monitors that are named here were replaced, run 'storage join' with a new token on a node, or "
+                    + "copy a node's list of monitors into a client's cluster.json.",
             RpcException { StatusCode: StatusCode.DeadlineExceeded } rpc =>
                 $"the monitors did not answer in time: {rpc.Status.Detail}. If this was a change, look with "
                     + "'storage log last' whether it was made before you repeat it; see also 'storage mon status'.",

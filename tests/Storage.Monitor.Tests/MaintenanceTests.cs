@@ -688,6 +688,33 @@ public class MaintenanceTests
         Assert.Equal((1, 1), (core.Map.FindPool("p")!.Size, core.Map.FindPool("p")!.MinSize));
     }
 
+    [Theory]
+    [InlineData(2u, "3", true)]
+    [InlineData(1u, "2", false)]
+    [InlineData(3u, "4", false)]
+    public void MoreCopiesNameAMinSizeOfOneThatStays(uint before, string after, bool isNamed)
+    {
+        var core = new CoreHarness(osds: 4, hosts: 4);
+        core.Admin(
+            "PoolCreate",
+            new PoolCreateRequest
+            {
+                Name = "p",
+                PgNum = 4,
+                Size = before,
+                Confirmed = true,
+            }
+        );
+        var change = new PoolSetRequest
+        {
+            Name = "p",
+            Key = "redundancy",
+            Value = after,
+        };
+        string said = ((ChangeReply)core.Admin("PoolSet", change).Reply!).Message;
+        Assert.Equal(isNamed, said.EndsWith("'storage pool set p min_size 2'", StringComparison.Ordinal));
+    }
+
     [Fact]
     public void TypingErrorsNeitherMoveDataNorMuteAnything()
     {

@@ -273,6 +273,14 @@ internal static class StoreCommands
                 Console.Out.WriteLine(
                     string.Create(CultureInfo.InvariantCulture, $"space for data: {before} bytes before, {after} now")
                 );
+                if (after > before)
+                {
+                    ServiceCalls.Warn(
+                        "the OSD keeps its weight: to give it more data, start it, and run 'storage crush reweight OSD "
+                            + "WEIGHT' with its size in TiB"
+                    );
+                }
+
                 return Task.CompletedTask;
             }
         );

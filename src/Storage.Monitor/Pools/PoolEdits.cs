@@ -46,6 +46,13 @@ internal static class PoolEdits
                 return value == pool.Redundancy ? pool : throw TierSettings.RefuseInPlace(draft, pool, value);
             case "size" or "redundancy":
                 int size = Number(key, value, 1, PoolLimits.MostCopies);
+
+                // A higher min_size would stop clients until the new copies are made.
+                message =
+                    size > Math.Max(2, pool.Size) && pool.MinSize == 1
+                        ? "min_size is still 1, so a write can be acknowledged on one disk: when all PGs are clean, "
+                            + $"run 'storage pool set {Tiers.TierNames.LabelOf(draft.Base, pool)} min_size 2'"
+                        : "";
                 return pool with { Size = size, MinSize = Math.Min(pool.MinSize, size) };
             case "min_size":
                 return pool with { MinSize = Number(key, value, pool.Layout?.DataShards ?? 1, pool.Size) };
