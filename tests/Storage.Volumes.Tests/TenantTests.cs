@@ -47,7 +47,9 @@ public sealed class TenantTests
 
             await Admin.Trash.TrashAsync(Name("rival/disk"), TimeSpan.FromDays(1));
             await Acme.Trash.TrashAsync(Name("acme/other"), TimeSpan.FromDays(1));
-            await Acme.Trash.RestoreAsync(Assert.Single(await Acme.Trash.ListTrashAsync("pool")));
+            TrashedVolume trashed = Assert.Single(await Acme.Trash.ListTrashAsync("pool"));
+            await Acme.Trash.RestoreAsync(trashed);
+            Assert.True(await new TrashReturns(Admin.Client).HasNotedAsync(disk.PoolId, trashed, default));
             await Acme.RemoveAsync(Name("acme/other"));
             await Acme.Trash.TrashOrRemoveAsync(Name("acme/clone"), null, withSnapshots: true);
             Assert.Equal([Name("plain")], await Admin.ListAsync("pool"));

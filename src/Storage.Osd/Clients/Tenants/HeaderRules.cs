@@ -108,7 +108,7 @@ internal static class HeaderRules
 
         // The rest concerns nothing but the volume itself. The number 0 is stored as no value.
         return IsAmong(name, "maintenance command_stamp unflushed growing_to share vouched unsaved"u8)
-            || IsAmong(name, "shrinking_to flattening"u8)
+            || IsAmong(name, "shrinking_to flattening left_trash"u8)
                 ? value.IsEmpty || (value.Length == sizeof(ulong) && value.ContainsAnyExcept((byte)0))
             : IsAmong(name, "name former_name made_by rollback_note unsaved_entries serial"u8) ? IsText(value)
             : name.SequenceEqual("passed_over"u8) ? value.Length <= MostOpeners * sizeof(ulong)

@@ -22,7 +22,10 @@ internal sealed class TrashReturns(IObjectClient client)
             .AddAttribute(OperationCode.SetAttribute, Attribute, DateOf(volume));
         string header = VolumeInfo.HeaderObjectOf(volume.Id);
         ResultCode result = await client.TryRunAsync(pool, header, note, cancellation, evenIfFull: true);
-        ObjectCalls.ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"restore {volume.Name}");
+
+        // OSDs of release 1.5 do not let a tenant write this attribute, and its restore has to work all the same.
+        bool isDone = result is ResultCode.Ok or ResultCode.NotFound or ResultCode.NotPermitted;
+        ObjectCalls.ThrowUnless(isDone, result, $"restore {volume.Name}");
     }
 
     /// <summary>Whether a volume has returned from this very removal.</summary>
