@@ -116,6 +116,34 @@ public sealed class ShareTests(ClusterFixture cluster)
 
     [Fact]
     [Trait("Length", "long")]
+    public async Task AShareWithoutItsPassphraseIsCalledUnservedAndEndsAConnectionThatWaitsForIt()
+    {
+        await cluster.WholeAsync();
+        string key = cluster.TempFile("locked.key");
+        await File.WriteAllTextAsync(key, "no gateway has this");
+        using JsonDocument made = await cluster.JsonAsync([
+            .. "share create locked --size 32MiB --allow 127.0.0.1 --encrypt --key-file".Split(' '),
+            key,
+        ]);
+        Task<byte[]?> waiting = TryExchangeAsync(
+            made.RootElement.GetProperty("port").GetInt32(),
+            Record(7, 100_003, 1, []),
+            16
+        );
+
+        await cluster.WaitAsync("the state unserved", async () =>
+            (await cluster.StorageAsync("share", "ls")).Expect().Output.Contains("unserved", StringComparison.Ordinal)
+        );
+        Assert.Contains(
+            "the gateway has no key for it",
+            (await cluster.StorageAsync("share", "info", "locked")).Expect().Output.Split("its clients wait:")[1]
+        );
+        Assert.Empty((await waiting)!);
+        (await cluster.StorageAsync("share", "rm", "locked", "--force", "--now")).Expect();
+    }
+
+    [Fact]
+    [Trait("Length", "long")]
     public async Task ALateFirstCallOfNfs3EndsItsConnectionBecauseNewerCallsMayHaveGoneAnotherWay()
     {
         await cluster.WholeAsync();

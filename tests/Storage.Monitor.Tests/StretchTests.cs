@@ -63,6 +63,26 @@ public sealed class StretchTests
     }
 
     [Fact]
+    public void ACodedPoolInTheTrashIsNoObstacleAndStaysIfTheChangeIsRefused()
+    {
+        var coded = new PoolCreateRequest
+        {
+            Name = "cold",
+            PgNum = 4,
+            Type = Rpc.Admin.PoolType.Erasure,
+            DataChunks = 2,
+            CodingChunks = 1,
+        };
+        _core.Admin("PoolCreate", coded);
+        var stretch = new StretchEnableRequest { Sites = { "east", "west" }, Tiebreaker = "e" };
+        Assert.Contains("'cold' is erasure-coded", _core.Admin("StretchEnable", stretch).Refusal.Message);
+
+        _core.Admin("PoolRemove", new PoolRemoveRequest { Name = "cold", Confirmed = true });
+        Assert.Contains("being measured", _core.Admin("StretchEnable", stretch).Refusal.Message);
+        Assert.Single(_core.Map.WithTrash.Pools, pool => pool.Trash is not null);
+    }
+
+    [Fact]
     public void TwoCopiesAtOneSiteAreEnoughOnlyWhenTheOtherIsLost()
     {
         _core.Stretch(StretchState.Both);
