@@ -217,6 +217,30 @@ public sealed partial class MonitorClusterTests : IDisposable
     }
 
     [Fact]
+    public void AGlobalSettingIsInEffectUntilAKindHasItsOwn()
+    {
+        const string Key = "mon_osd_down_out_interval";
+        foreach ((string section, string value) in new[] { ("global", "77"), ("mon", "88") })
+        {
+            var change = new ConfigSetRequest
+            {
+                Section = section,
+                Key = Key,
+                Value = value,
+            };
+            Ask(Leader()!, "ConfigSet", change, ChangeReply.Parser);
+            foreach (string who in new[] { "mon", "mon.a" })
+            {
+                var question = new ConfigGetRequest { Section = who, Key = Key };
+                Assert.Equal(
+                    value,
+                    Assert.Single(Ask(Leader()!, "ConfigGet", question, ConfigGetReply.Parser).Entries).Value
+                );
+            }
+        }
+    }
+
+    [Fact]
     public void AMonitorAnswersPingsOnlyWhileItIsInTouchWithALeader()
     {
         Node follower = _nodes.First(node => !node.Daemon!.IsLeader);

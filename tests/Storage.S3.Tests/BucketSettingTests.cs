@@ -38,6 +38,18 @@ public sealed class BucketSettingTests(GatewayFixture gateway) : IClassFixture<G
         Assert.Equal(404, await WireClient.StatusAsync(gateway, "GET", $"/{bucket}?{setting}"));
     }
 
+    // As mc sends a rule back that it has read.
+    [Fact]
+    public async Task AFiltersTagWithoutAValueHasAnEmptyOne()
+    {
+        string path = $"/{await gateway.NewBucketAsync()}?lifecycle";
+        const string Rules =
+            "<LifecycleConfiguration><Rule><ID>a</ID><Status>Enabled</Status><Filter><Tag><Key>e</Key></Tag></Filter>"
+            + "<Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>";
+        Assert.Equal(200, (await WireClient.SendAsync(gateway, "PUT", path, body: Rules)).Status);
+        Assert.Matches("<Key>e</Key><Value( ?/>|></Value>)", (await WireClient.SendAsync(gateway, "GET", path)).Text);
+    }
+
     [Fact]
     public async Task AnUploadThatIsUnderWayOutlastsAChange()
     {

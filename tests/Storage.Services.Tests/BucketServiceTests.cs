@@ -403,7 +403,12 @@ public sealed class BucketServiceTests
             ErrorCode.Refused,
             await CodeAsync(() => Buckets.RemoveAsync(new() { Bucket = "photos" }, s_self, default))
         );
-        await Buckets.RemoveObjectAsync(new() { Bucket = "photos", Key = "cat" }, s_self, default);
+        foreach ((string key, bool exists) in ((string, bool)[])[("typo", false), ("cat", true), ("cat", false)])
+        {
+            var removal = new RemoveBucketObjectRequest { Bucket = "photos", Key = key };
+            Assert.Equal(exists, (await Buckets.RemoveObjectAsync(removal, s_self, default)).ObjectRemoved);
+        }
+
         await Buckets.RemoveAsync(new() { Bucket = "photos" }, s_self, default);
         await Buckets.RemoveAsync(new() { Bucket = "photos" }, s_self, default);
         Assert.Equal(

@@ -404,12 +404,18 @@ public sealed class VolumeServiceTests
             await SnapshotAsync("pool/golden@v1");
             await FailsAsync(ErrorCode.NotPermitted, CloneAsAsync(reader, "a"));
 
-            var allow = new ChangeVolumeMetadataRequest
+            var warnings = new List<string>();
+            foreach (string most in (string[])["yes", "10001", "0", "1"])
             {
-                Volume = "pool/golden",
-                Set = { ["readers_may_clone"] = "1" },
-            };
-            await Services.VolumeMetadata.ChangeAsync(allow, s_self, default);
+                var allow = new ChangeVolumeMetadataRequest
+                {
+                    Volume = "pool/golden",
+                    Set = { ["readers_may_clone"] = most },
+                };
+                await Services.VolumeMetadata.ChangeAsync(allow, s_self with { Warn = warnings.Add }, default);
+            }
+
+            Assert.Equal(2, warnings.Count(text => text.Contains("from 1 to 10000", StringComparison.Ordinal)));
             await FailsAsync(ErrorCode.NotPermitted, CloneAsAsync(stranger, "a"));
             Assert.Equal(await CloneAsAsync(reader, "a"), await CloneAsAsync(reader, "a"));
             Assert.Equal(7, await _world.ReadAsync("fast/shop/a"));

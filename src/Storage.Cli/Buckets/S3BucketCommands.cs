@@ -184,7 +184,10 @@ internal static class S3BucketCommands
                     (services, caller) => services.Buckets.RemoveObjectAsync(request, caller, cancellation),
                     cancellation
                 );
-                run.Print(change, $"object {request.Key} removed");
+                run.Print(
+                    change,
+                    change.ObjectRemoved ? $"object {request.Key} removed" : $"there is no object {request.Key}"
+                );
             }
         );
     }

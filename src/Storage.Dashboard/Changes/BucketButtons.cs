@@ -101,8 +101,8 @@ internal static class BucketButtons
             Key = run.Change.Values[1],
             MustExist = true,
         };
-        await run.CallAsync(all => all.Buckets.RemoveObjectAsync(request, run.Caller, default));
-        return $"object {request.Key} removed";
+        BucketChange change = await run.CallAsync(all => all.Buckets.RemoveObjectAsync(request, run.Caller, default));
+        return change.ObjectRemoved ? $"object {request.Key} removed" : $"there is no object {request.Key}";
     }
 
     private static Task<string> ShareAsync(ChangeRun run)

@@ -90,15 +90,19 @@ public sealed record Heritage(string Volume, uint Mirror, string? Group, bool Is
 /// <summary>To which cluster, how often, and from which age of the copy on health warns.</summary>
 public sealed record MirrorPlan(Guid Peer, TimeSpan Every, TimeSpan Promise)
 {
-    /// <summary>The options with which <c>mirror enable</c> gives this interval and promise.</summary>
-    public string PaceAsOptions() =>
+    /// <summary>The command that gives a group or volume this interval and promise, in quotes.</summary>
+    public string AsCommand(string name, bool isGroup, MirrorPeer? peer) =>
+        $"'storage mirror enable {name}{(isGroup ? "" : " --volume")} {PaceAsOptions()}"
+        + $"{(peer is null ? "" : " --peer " + peer.Site.Name)}'";
+
+    /// <summary>The options of <c>mirror enable</c> for this plan, with the peer by its id.</summary>
+    internal string AsOptions() => $"{PaceAsOptions()} --peer {Peer}";
+
+    private string PaceAsOptions() =>
         string.Create(
             CultureInfo.InvariantCulture,
             $"--every {Every.TotalSeconds:0.###}s --promise {Promise.TotalSeconds:0.###}s"
         );
-
-    /// <summary>The same with the peer, by its id.</summary>
-    internal string AsOptions() => $"{PaceAsOptions()} --peer {Peer}";
 }
 
 /// <summary>What one site knows of a mirror: of a volume, or of a group. Only who has its <see cref="MirrorTurn"/>

@@ -48,8 +48,8 @@ public static class MirrorCoverage
             $"former peer {stranded.Key}",
             $"it was removed, so nothing copies {first.Name}"
                 + (stranded.Count() > 1 ? $" and {stranded.Count() - 1} more" : "")
-                + $": pair with another, and run 'storage mirror enable {first.Name}"
-                + $"{(first.IsGroup ? "" : " --volume")} {first.Plan.PaceAsOptions()}', or disable the mirror"
+                + $": pair with another, and run {first.Plan.AsCommand(first.Name, first.IsGroup, null)}, or disable "
+                + "the mirror"
         );
 
     /// <summary>Gives the verdict on a group.</summary>

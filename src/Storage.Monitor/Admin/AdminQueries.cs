@@ -397,10 +397,11 @@ internal sealed partial class AdminQueries(
     private ConfigGetReply ConfigGet(ConfigGetRequest request)
     {
         // A daemon's name asks for what is in effect for it: its own, else its kind's, else everybody's.
+        // So does a kind's name with a key; without one it asks for that section alone.
         string kind = request.Section.Split('.')[0];
-        bool isDaemon = request.Section.Contains('.', StringComparison.Ordinal);
+        bool inherits = kind != request.Section || (kind.Length > 0 && request.Key.Length > 0);
         var found = new SortedDictionary<string, ConfigEntry>(StringComparer.Ordinal);
-        foreach (string section in isDaemon ? ["global", kind, request.Section] : new[] { request.Section })
+        foreach (string section in inherits ? ["global", kind, request.Section] : new[] { request.Section })
         {
             foreach (
                 (string name, string value) in Map.Configuration.Where(entry =>
@@ -422,7 +423,7 @@ internal sealed partial class AdminQueries(
                 (string of, string key) = slash < 0 ? ("global", name) : (name[..slash], name[(slash + 1)..]);
                 if ((section.Length == 0 || of == section) && (request.Key.Length == 0 || key == request.Key))
                 {
-                    found[isDaemon ? key : name] = new ConfigEntry
+                    found[inherits ? key : name] = new ConfigEntry
                     {
                         Section = of,
                         Key = key,

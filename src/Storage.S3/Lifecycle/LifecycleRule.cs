@@ -26,7 +26,7 @@ internal sealed record LifecycleRule
         $$"""
         LifecycleConfiguration { Rule+ {
             ID? Prefix? Status=Enabled|Disabled
-            Filter? { Prefix? Tag? { Key Value } {{Filter}} And? { Prefix? Tag* { Key Value } {{Filter}} } }
+            Filter? { Prefix? Tag? { Key Value~ } {{Filter}} And? { Prefix? Tag* { Key Value~ } {{Filter}} } }
             Expiration? { Days?=int Date?=time ExpiredObjectDeleteMarker?=bool }
             Transition* { Days?=int Date?=time StorageClass }
             NoncurrentVersionExpiration? { NoncurrentDays?=int NewerNoncurrentVersions?=int }

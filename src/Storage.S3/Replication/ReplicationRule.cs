@@ -27,7 +27,7 @@ internal sealed record ReplicationRule(
         """
         ReplicationConfiguration { Role? Rule+ {
             ID? Priority?=int Prefix? Status=Enabled|Disabled
-            Filter? { Prefix? Tag? { Key Value } And? { Prefix? Tag* { Key Value } } }
+            Filter? { Prefix? Tag? { Key Value~ } And? { Prefix? Tag* { Key Value~ } } }
             DeleteMarkerReplication? { Status=Enabled|Disabled }
             DeleteReplication? { Status=Disabled }
             ExistingObjectReplication? { Status=Disabled }

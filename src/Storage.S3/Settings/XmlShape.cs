@@ -6,9 +6,9 @@ namespace Storage.S3.Settings;
 
 /// <summary>
 /// What may stand in a document, written as text: <c>Tagging { TagSet { Tag* { Key Value } } }</c>. An element is there
-/// once, or as often as <c>?</c>, <c>*</c> or <c>+</c> after its name say. Without braces it holds text, which
-/// <c>=A|B</c> limits to some words and <c>=int</c>, <c>=long</c>, <c>=bool</c> and <c>=time</c> to such values. The
-/// order is free.
+/// once, or as often as <c>?</c>, <c>*</c> or <c>+</c> after its name say. One with <c>~</c> counts as empty if
+/// it is left out, as MinIO's clients do. Without braces it holds text, which <c>=A|B</c> limits to some words and
+/// <c>=int</c>, <c>=long</c>, <c>=bool</c> and <c>=time</c> to such values. The order is free.
 /// </summary>
 internal sealed class XmlShape
 {
@@ -19,7 +19,7 @@ internal sealed class XmlShape
 
     private XmlShape(string token, Queue<string> rest)
     {
-        int end = token.IndexOfAny(['?', '*', '+', '=']);
+        int end = token.IndexOfAny(['?', '*', '+', '~', '=']);
         _name = end < 0 ? token : token[..end];
         _count = end < 0 || token[end] == '=' ? '1' : token[end];
         _values = token[(token.IndexOf('=', StringComparison.Ordinal) is >= 0 and var at ? at + 1 : token.Length)..];
@@ -90,9 +90,14 @@ internal sealed class XmlShape
         foreach (XmlShape child in children)
         {
             int count = S3Xml.Children(result, child._name).Count();
-            if ((count == 0 && child._count is '1' or '+') || (count > 1 && child._count is '1' or '?'))
+            if ((count == 0 && child._count is '1' or '+') || (count > 1 && child._count is '1' or '?' or '~'))
             {
                 throw Malformed($"{_name} has {count} elements {child._name}");
+            }
+
+            if (count == 0 && child._count == '~')
+            {
+                result.Add(S3Xml.Element(child._name, ""));
             }
         }
 

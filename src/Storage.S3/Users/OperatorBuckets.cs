@@ -228,9 +228,14 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
 
     /// <summary>Removes an object, or with an empty key an empty bucket.</summary>
     public Task RemoveAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
-        key.Length == 0
-            ? _requests.RemoveBucketAsync(bucket, cancellation)
-            : _requests.RemoveObjectAsync(bucket, key, cancellation);
+        key.Length == 0 ? _requests.RemoveBucketAsync(bucket, cancellation) : TryRemoveAsync(bucket, key, cancellation);
+
+    /// <summary>Removes an object; false if there is none.</summary>
+    public Task<bool> TryRemoveAsync(OwnedBucket bucket, string key, CancellationToken cancellation)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(key);
+        return _requests.RemoveObjectAsync(bucket, key, cancellation);
+    }
 
     /// <summary>Removes an object, and frees its data at once. Only for scratch objects that nobody reads or has
     /// copied: otherwise deleted data stays for a while, so that readers can finish.</summary>

@@ -52,12 +52,21 @@ internal sealed class OwnerRequests(ObjectStack stack)
             cancellation
         );
 
-    internal Task RemoveObjectAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
-        RunAsync(
+    /// <summary>False if there is no such object. Unlike <c>DeleteObject</c> it then makes no delete marker.</summary>
+    internal async Task<bool> RemoveObjectAsync(OwnedBucket bucket, string key, CancellationToken cancellation)
+    {
+        bool wasThere = false;
+        await RunAsync(
             Access(S3Action.DeleteObject, bucket, key),
             () => true,
             async (found, outcome) =>
             {
+                if (await stack.Index.FindAsync(found, key, cancellation) is not { Entry.IsMarker: false })
+                {
+                    return;
+                }
+
+                wasThere = true;
                 Removal removal = await stack.Changes.DeleteAsync(
                     found,
                     key,
@@ -70,6 +79,8 @@ internal sealed class OwnerRequests(ObjectStack stack)
             },
             cancellation
         );
+        return wasThere;
+    }
 
     internal Task DestroyObjectAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
         RunAsync(

@@ -103,10 +103,13 @@ public sealed class BucketService
                     request.Key.Length > 0
                         ? S3Fields.Text(request.Key, "a key", 1024)
                         : throw S3Fields.Invalid("the key is empty.");
+                bool wasThere = false;
                 await S3Context.RemoveAsync(request.MustExist, async () =>
-                    await _s3.Buckets.RemoveAsync(await _s3.Buckets.FindAsync(name, cancellation), key, cancellation)
-                );
-                return new BucketChange { Bucket = name };
+                {
+                    OwnedBucket bucket = await _s3.Buckets.FindAsync(name, cancellation);
+                    wasThere = await _s3.Buckets.TryRemoveAsync(bucket, key, cancellation);
+                });
+                return new BucketChange { Bucket = name, ObjectRemoved = wasThere };
             },
             cancellation
         );

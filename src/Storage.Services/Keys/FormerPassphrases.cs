@@ -8,25 +8,16 @@ namespace Storage.Services;
 /// cannot open them, nor the volume after a rollback.</summary>
 internal static class FormerPassphrases
 {
-    /// <summary>After a passphrase was replaced or removed.</summary>
-    public static async Task WarnAfterRemovalAsync(
+    /// <summary>What to say once a passphrase is replaced or removed; null if nothing else keeps it.</summary>
+    public static async Task<string?> FindRemovalWarningAsync(
         VolumeStore store,
         VolumeInfo volume,
-        Caller caller,
         CancellationToken cancellation
-    )
-    {
-        if (
-            volume.Snapshots.Visible.Count > 0
-            || await BackupMark.ReadAsync(store.Client, volume, cancellation) is [_, ..]
-        )
-        {
-            caller.Warn(
-                $"the snapshots and backups of volume {volume.Name} still have their passphrases, and a rollback "
-                    + "brings those back: keep the former passphrase for as long as you keep them"
-            );
-        }
-    }
+    ) =>
+        volume.Snapshots.Visible.Count > 0 || await BackupMark.ReadAsync(store.Client, volume, cancellation) is [_, ..]
+            ? $"the snapshots and backups of volume {volume.Name} still have their passphrases, and a rollback "
+                + "brings those back: keep the former passphrase for as long as you keep them"
+            : null;
 
     /// <summary>Returns when a rollback may take passphrases from a volume.</summary>
     public static async Task BeforeRollbackAsync(

@@ -185,13 +185,20 @@ public sealed class VolumeKeyService(ServiceContext context)
         {
             VolumeName name = change.Volume.Name;
             await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
+
+            // Read first: a failure afterwards would tell the caller that the former passphrase still holds.
+            string? warning = await FormerPassphrases.FindRemovalWarningAsync(
+                context.Store,
+                change.Volume,
+                cancellation
+            );
             (result.AddedSlot, IReadOnlyList<int> removed) = await context.Passphrases.InTurnAsync(caller, () =>
                 context.Store.Passphrases.ApplyAsync(change, cancellation).AsTask()
             );
             result.RemovedSlots.Add(removed);
-            if (removed.Count > 0)
+            if (removed.Count > 0 && warning is not null)
             {
-                await FormerPassphrases.WarnAfterRemovalAsync(context.Store, change.Volume, caller, cancellation);
+                caller.Warn(warning);
             }
         }
 

@@ -14,11 +14,6 @@ internal static class MirrorAdvice
     // A forced promotion is urgent, and its peer is usually gone.
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(2);
 
-    /// <summary>The command that gives a group or volume a plan, in quotes.</summary>
-    public static string Enable(string name, bool isGroup, MirrorPlan plan, MirrorPeer? peer) =>
-        $"'storage mirror enable {name}{(isGroup ? "" : " --volume")} {plan.PaceAsOptions()}"
-        + $"{(peer is null ? "" : " --peer " + peer.Site.Name)}'";
-
     /// <summary>Refuses to rename or move a mirrored volume.</summary>
     /// <exception cref="VolumeException">It is mirrored.</exception>
     public static async Task RefuseNewNameAsync(
@@ -38,7 +33,11 @@ internal static class MirrorAdvice
                     ? checks.CheckMoveAsync(volume, target, cancellation)
                     : checks.CheckRenameAsync(volume, target, cancellation)
             );
-            string enable = Enable(mirror.IsGroup ? mirror.Name : target.ToString(), mirror.IsGroup, mirror.Plan, peer);
+            string enable = mirror.Plan.AsCommand(
+                mirror.IsGroup ? mirror.Name : target.ToString(),
+                mirror.IsGroup,
+                peer
+            );
             throw Refusal(
                 volume,
                 mirror,
@@ -63,7 +62,7 @@ internal static class MirrorAdvice
         )
         {
             await check(volume);
-            string enable = Enable(mirror.Name, mirror.IsGroup, mirror.Plan, peer);
+            string enable = mirror.Plan.AsCommand(mirror.Name, mirror.IsGroup, peer);
             throw Refusal(
                 volume,
                 mirror,
@@ -89,10 +88,10 @@ internal static class MirrorAdvice
         };
         if (alone.Length < mirror.Members.Length)
         {
-            steps.Add(Enable(mirror.Name, true, mirror.Plan, peer));
+            steps.Add(mirror.Plan.AsCommand(mirror.Name, true, peer));
         }
 
-        steps.AddRange(alone.Select(volume => Enable(volume, false, mirror.Plan, peer)));
+        steps.AddRange(alone.Select(volume => mirror.Plan.AsCommand(volume, false, peer)));
         return $"run {string.Join(", ", steps)}";
     }
 
@@ -133,7 +132,7 @@ internal static class MirrorAdvice
         }
     }
 
-    /// <summary>Says that the note <c>mirror=off</c>, which a volume has just got, does not end its mirror.</summary>
+    /// <summary>Says that the note <c>mirror=off</c>, which a volume is to get, does not end its mirror.</summary>
     public static async Task WarnOfIdleNoteAsync(
         ServiceContext context,
         Caller caller,

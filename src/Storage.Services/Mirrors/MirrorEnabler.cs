@@ -91,7 +91,7 @@ internal sealed class MirrorEnabler(MirrorSession session, EnableMirrorRequest r
             {
                 reply.OwnPlans.Add(
                     $"{mirror.Name} keeps a plan of its own: "
-                        + $"{MirrorAdvice.Enable(mirror.Name, mirror.IsGroup, plan, peer)} gives it the pool's"
+                        + $"{plan.AsCommand(mirror.Name, mirror.IsGroup, peer)} gives it the pool's"
                 );
             }
         }

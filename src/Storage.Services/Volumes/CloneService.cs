@@ -109,6 +109,22 @@ public sealed class CloneService(ServiceContext context)
         return page;
     }
 
+    /// <summary>Warns if notes give <see cref="ReadersNote"/> a value that admits no reader. 0 is meant to.</summary>
+    internal static void WarnOfUselessNote(IDictionary<string, string> notes, Caller caller)
+    {
+        if (notes.TryGetValue(ReadersNote, out string? note) && note != "0" && MostClonesBy(note) is null)
+        {
+            caller.Warn(
+                $"the note {ReadersNote} lets no reader clone unless it is a number from 1 to {MostForReaders}"
+            );
+        }
+    }
+
+    private static int? MostClonesBy(string? note) =>
+        int.TryParse(note, CultureInfo.InvariantCulture, out int most) && most is >= 1 and <= MostForReaders
+            ? most
+            : null;
+
     // False if the caller may write the parent. Refuses a reader whom the parent's note does not admit.
     private async Task<bool> AdmitReaderAsync(
         VolumeName source,
@@ -126,7 +142,7 @@ public sealed class CloneService(ServiceContext context)
         {
             VolumeInfo parent = await context.Store.GetAsync(source with { Snapshot = null }, cancellation);
             string? note = await context.Store.Metadata.FindAsync(parent, ReadersNote, cancellation);
-            if (!int.TryParse(note, CultureInfo.InvariantCulture, out int most) || most is < 1 or > MostForReaders)
+            if (MostClonesBy(note) is not { } most)
             {
                 throw new ServiceException(
                     ErrorCode.NotPermitted,

@@ -28,7 +28,7 @@ public static class VolumeMessages
             Snapshots = { info.Snapshots.Visible.Select(Describe) },
             State = StateOf(info),
             IsClone = info.Parent is { IsOwnCopy: false },
-            MoveUnfinished = info.Parent is { IsOwnCopy: true } left && left.PoolId != info.PoolId,
+            MoveUnfinished = info.LeftInFormerPool is not null,
             MirrorCopy = info.Mirror.IsCopy,
             SeveralWriters = info.Openers.HaveSeveralWriters,
             Attachments = { AttachmentService.ActiveOf(info) },

@@ -42,13 +42,14 @@ public sealed class VolumeMetadataService(ServiceContext context)
     )
     {
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
-        await context.Store.Metadata.ChangeAsync(name, request.Set, request.Remove, cancellation);
         if (request.Set.Any(PoolMirrors.IsOffNote))
         {
             VolumeInfo volume = await context.Store.GetAsync(name with { Snapshot = null }, cancellation);
             await MirrorAdvice.WarnOfIdleNoteAsync(context, caller, volume, cancellation);
         }
 
+        CloneService.WarnOfUselessNote(request.Set, caller);
+        await context.Store.Metadata.ChangeAsync(name, request.Set, request.Remove, cancellation);
         return new VolumeMetadataResult();
     }
 }

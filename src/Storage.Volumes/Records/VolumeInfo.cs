@@ -195,6 +195,10 @@ public sealed record VolumeInfo(
     [Experimental(NoPromise.Id)]
     public VolumeParent? Parent { get; init; }
 
+    /// <summary>What a move has left in the volume's former pool; null once all of it is copied.</summary>
+    [Experimental(NoPromise.Id)]
+    public VolumeParent? LeftInFormerPool => Parent is { IsOwnCopy: true } left && left.PoolId != PoolId ? left : null;
+
     /// <summary>What it was a clone of until it was flattened, and which has yet to be told.</summary>
     internal VolumeParent? FormerParent { get; init; }
 

@@ -208,7 +208,7 @@ internal sealed class StoppedWork(TimeProvider time, Action<string> inform)
 
         // Without second places there is no FlatteningMark either, and a move that is alive would be named.
         string flatten = $"'storage volume flatten {name}'";
-        if (info.Parent is { IsOwnCopy: true } left && left.PoolId != info.PoolId && store.Places.IsOn)
+        if (info.LeftInFormerPool is { } left && store.Places.IsOn)
         {
             NamedHeader? old = all.Find(one => one.Place == new VolumePlace(left.PoolId, left.VolumeId));
             string command =

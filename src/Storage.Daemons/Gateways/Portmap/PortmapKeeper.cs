@@ -95,7 +95,7 @@ internal sealed class PortmapKeeper(
             obstacle =
                 e.SocketErrorCode == SocketError.AccessDenied
                     ? $"port {at.Port} needs the capability CAP_NET_BIND_SERVICE, which "
-                        + "'systemctl restart storage-nbd' gives the gateway of a node"
+                        + "only systemd gives the gateway of a node, at 'systemctl restart storage-nbd'"
                     : $"port {at.Port} cannot be had ({e.Message}; 'ss -lntup' names its holder)";
         }
 
