@@ -157,6 +157,14 @@ def soaks(seed: int) -> list[Soak]:
             [history(), *SMALL_GUEST, disk(4)],
         ),
         Soak(
+            "upgraded-in-use",
+            "",
+            "Release 1.5 is upgraded, taken back, upgraded again and finished under a Linux guest with an encrypted "
+            "vhost-user disk and a share, an S3 client, and logins through OpenLDAP.",
+            [Run(12)],
+            [history(), *LINUX_GUEST, BOTO3, *debian("slapd", "ldapadd:ldap-utils", "nbdcopy:libnbd-bin"), disk(5)],
+        ),
+        Soak(
             "hanging-disk",
             "[--fast]",
             "A block device hangs in the kernel, and is replaced. With --fast, the journal is on another device.",
@@ -248,10 +256,14 @@ def soaks(seed: int) -> list[Soak]:
         ),
         Soak(
             "crypt",
-            "[disks|boot]",
+            "[disks|boot|upgrade]",
             "A node with encrypted disks, in a Linux guest, gets other disks, and loses its power and its monitor. Or "
-            "it boots under systemd, and a disk hangs.",
-            [Run(20, ["disks"], label="disks"), Run(30, ["boot"], label="boot")],
+            "it boots under systemd, and a disk hangs. Or it is upgraded from release 1.5 and taken back.",
+            [
+                Run(20, ["disks"], label="disks"),
+                Run(30, ["boot"], label="boot"),
+                Run(30, ["upgrade"], label="upgrade", needs=[history()]),
+            ],
             [*LINUX_GUEST, *PACKAGING, disk(5)],
         ),
         Soak(
