@@ -87,7 +87,7 @@ class Service(HostsCase):
             restart(host)
         self.assertEqual((2, None), tuple(map(self.ask(1, "upgrade status").get, ("format_level", "next_node"))))
         self.on(1, "storage upgrade finish")
-        self.assertEqual(6, self.ask(1, "upgrade status")["format_level"])
+        self.assertEqual(7, self.ask(1, "upgrade status")["format_level"])
         figure("daemons and formats upgraded, longest write", disk.take_longest())
 
         line = self.on(1, "storage cluster secure")
