@@ -208,7 +208,8 @@ class Upkeep(HostsCase):
             self.assertIn(step, steps)
         self.assertTrue(steps & {(f"node.host{host}", "NodesReaddress", "ok") for host in (1, 3)})
 
-        # Nodes come back one by one, so some are rightly reported as missing, and then as back.
+        # Nodes come back one by one, so some are rightly reported as missing, and then as back. So is a drain that
+        # outlasts the notifications' delay.
         def is_balanced() -> bool:
             events = [post["event"] for post in late()]
             return events.count("began") == events.count("ended") + events.count("replaced")
@@ -218,7 +219,7 @@ class Upkeep(HostsCase):
 
         until("an end for each of these messages", is_balanced, explain=late)
         for post in late():
-            self.assertRegex(post["what"], "was stopped|is down|has no quorum")
+            self.assertRegex(post["what"], "was stopped|is down|has no quorum|^host2 is being drained")
 
     def source(self, host: int) -> list[str]:
         server = f"server.type=inet,server.host={self.address(host)},server.port=10809"
