@@ -10,10 +10,14 @@ internal readonly record struct Stall(long Start, long End, VolumeOpeners Before
 
 /// <summary>Remembers when a gateway was frozen or cut off. A guest's write may have waited through that time for the
 /// volume's lock, or unread in its connection.</summary>
-internal sealed class StallWatch(TimeProvider time, VolumeLockTimes times)
+/// <param name="time">The loop's clock.</param>
+/// <param name="times">The pace.</param>
+/// <param name="atOpening">Who had the volume open first. The opening itself may stall, before any sign of life.
+/// </param>
+internal sealed class StallWatch(TimeProvider time, VolumeLockTimes times, VolumeOpeners atOpening)
 {
     private long _beatenAt = time.GetTimestamp();
-    private VolumeOpeners _known = VolumeOpeners.None;
+    private VolumeOpeners _known = atOpening;
     private Stall? _stall;
 
     private Stall? Recent =>

@@ -87,7 +87,7 @@ public sealed class VolumeLock
         _times = times ?? new VolumeLockTimes();
         Owner = owner;
         Pins = new LockPins(this);
-        Stalls = new StallWatch(_time, _times);
+        Stalls = new StallWatch(_time, _times, volume.Openers);
     }
 
     /// <summary>The number that writes name.</summary>

@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Messaging;
 using Xunit;
@@ -81,6 +82,32 @@ public sealed class AbandonedWriteTests
                 Assert.Equal(ResultCode.Ok, await second.FillAsync(0, 1));
                 Assert.Equal(ResultCode.Ok, await second.FillAsync(0, 2));
             }
+        });
+    }
+
+    // After the loss of a site, PGs peer just when its guests are started at the other one.
+    [Theory]
+    [InlineData(0)]
+    [InlineData(6)]
+    [InlineData(30)]
+    public void A_guest_that_comes_from_a_dead_gateway_may_write_however_long_the_volume_took_to_open(double seconds)
+    {
+        var world = new TargetWorld();
+        world.Run(async () =>
+        {
+            VolumeName disk = world.NameOf("disk");
+            await TestDisks.CreateAsync(world, "plain");
+            await (await world.B.OpenPlainAsync(disk)).FillAsync(0, 1);
+            await world.WaitAsync(2);
+            world.CutOff(world.B);
+            Task peered = world.WaitAsync(seconds);
+            world.Gate = (name, _) =>
+                name.StartsWith(VolumeObjects.GatewayPrefix, StringComparison.Ordinal) ? peered : Task.CompletedTask;
+
+            VolumeSession moved = await world.A.OpenPlainAsync(disk);
+
+            Assert.Equal(ResultCode.Ok, await moved.FillAsync(0, 2));
+            Assert.Equal(2, await moved.ValueAtAsync(0));
         });
     }
 
