@@ -149,6 +149,17 @@ public sealed partial class MonitorClusterTests : IDisposable
         }
     }
 
+    [Fact]
+    public void ARequestThatIsTooLongToBePassedOnIsRefused()
+    {
+        Node follower = _nodes.First(node => !node.Daemon!.IsLeader);
+
+        var huge = new CrushSetRequest { Text = new string('#', Messaging.Tcp.FrameHeader.LongestMapBody) };
+
+        Assert.Equal(RefusalReason.LimitReached, Fail(follower, "CrushSet", huge).Reason);
+        Assert.False(AskRaw(follower, "Health", default).IsEmpty);
+    }
+
     // Protobuf passes over what it does not know, and the client would be told that all of it was done.
     [Fact]
     public void WhatAMonitorDoesNotKnowIsRefusedByName()

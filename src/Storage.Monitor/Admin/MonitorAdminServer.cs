@@ -15,9 +15,6 @@ namespace Storage.Monitor.Admin;
 /// <summary>Serves a monitor's admin API as gRPC over HTTP/2.</summary>
 public sealed class MonitorAdminServer : IAsyncDisposable
 {
-    // Holds the CRUSH text of ten thousand OSDs several times over.
-    private const int LongestRequest = 16 << 20;
-
     // Commands and dashboards hold a few; the rest is refused, so that a client gone wild costs no more memory.
     private const int MostConnections = 1000;
 
@@ -36,7 +33,7 @@ public sealed class MonitorAdminServer : IAsyncDisposable
         // Nothing from the environment, the working folder or appsettings.json: the slim builder would watch that whole
         // folder.
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.Services.AddGrpc(options => options.MaxReceiveMessageSize = LongestRequest);
+        builder.Services.AddGrpc(options => options.MaxReceiveMessageSize = RequestCheck.LongestRequest);
 
         // The limit counts bytes as they come: a compressed request could grow to any size.
         builder.Services.PostConfigure<GrpcServiceOptions>(options => options.CompressionProviders.Clear());

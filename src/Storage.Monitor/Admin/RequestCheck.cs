@@ -8,10 +8,22 @@ namespace Storage.Monitor.Admin;
 /// pass it over, and the client would be told that all of its wish was carried out.</summary>
 internal static class RequestCheck
 {
+    /// <summary>In bytes. It holds the CRUSH text of ten thousand OSDs several times over, and fits the message that
+    /// takes a request to the leader.</summary>
+    public const int LongestRequest = 16 << 20;
+
     /// <summary>Refuses a request that says more than this program understands.</summary>
-    /// <exception cref="RefusedException">It does, or is malformed.</exception>
+    /// <exception cref="RefusedException">It does, or is malformed or too long.</exception>
     public static void RequireKnown(string method, ReadOnlyMemory<byte> body)
     {
+        if (body.Length > LongestRequest)
+        {
+            throw new RefusedException(
+                RefusalReason.LimitReached,
+                $"the request for {method} has more than {LongestRequest >> 20} MiB, which is the limit"
+            );
+        }
+
         try
         {
             if (FindUnknown(method, body) is { } unknown)
