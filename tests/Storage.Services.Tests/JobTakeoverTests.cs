@@ -3,6 +3,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Messaging;
+using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Tools;
 using Xunit;
 using static Storage.Tests.Kit.Block.VolumeWorld;
@@ -44,6 +45,19 @@ public sealed class JobTakeoverTests
 
             Assert.True(resumed > 30 / stride, $"{resumed}");
         });
+
+    [Fact]
+    public void ATenantsGatewayLeavesJobsAndSchedulesToOthersWithoutAComplaint()
+    {
+        var tenants = new TenantWorld();
+        tenants.Run(async () =>
+        {
+            await using JobWorld.RunningGateway gateway = _world.Start(_world.Process(tenants.Acme));
+            await Task.Delay(10 * JobWorld.Quick.Poll, tenants.Acme.Time);
+
+            Assert.Empty(_world.Log);
+        });
+    }
 
     [Fact]
     public void ACopyThatIsCutOffBetweenItsHeaderAndItsNameLeavesNoHeader() =>

@@ -117,7 +117,12 @@ public sealed class JobRunner(ClusterServices services)
             _pools.Remove(gone);
         }
 
-        foreach (PoolInfo pool in map.VisiblePools.Where(_ => map.Level >= FormatLevel.OperatorObjects))
+        if (map.Level < FormatLevel.OperatorObjects || Context.Client.Identity?.RightsIn(map) is { IsOperator: false })
+        {
+            return; // there are no tables yet, or OSDs refuse them to this gateway, which is a tenant's
+        }
+
+        foreach (PoolInfo pool in map.VisiblePools)
         {
             PoolJobs jobs = _pools[pool.Id] = _pools.GetValueOrDefault(pool.Id)
                 ?? new PoolJobs(
