@@ -85,6 +85,11 @@ internal static class CommandWords
             where name is not ("--data" or "--json")
             from value in option.Tokens.Select(token => "=" + Show(name, token.Value)).DefaultIfEmpty("")
             select name + value;
+        if (path[0] is "store" && parsed.GetValue(CommonOptions.Data) is { } folder)
+        {
+            given = given.Append($"--data={ShellWord.Quote(folder)}"); // here it names the OSD, not the cluster
+        }
+
         return new AuditEntry
         {
             Face = AuditText.CommandFace,

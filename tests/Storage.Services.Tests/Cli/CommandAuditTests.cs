@@ -21,6 +21,8 @@ public sealed class CommandAuditTests
     [InlineData("config set mon x_note 7", "config set mon x_note 7")]
     [InlineData("daemon stop s3.0", "daemon stop s3.0")]
     [InlineData("node stop", "node stop")]
+    [InlineData("--data osd.3 store grow --size 2G", "store grow --size=2G --data=osd.3")]
+    [InlineData("store fsck --data osd.3 --repair", "store fsck --repair --data=osd.3")]
     [InlineData("cluster shutdown", "cluster shutdown")]
     [InlineData("cluster export state.bin --key-file /dev/null", "cluster export state.bin --key-file=/dev/null")]
     [InlineData("cluster export state.bin --key-file -", "cluster export state.bin --key-file=-")]
