@@ -448,7 +448,7 @@ public static class HealthReport
             $"{lost.Sum(view => view.Report!.LostObjects)} objects have lost bytes, which read as errors",
             [.. lost.Select(view => $"pg {view.Group}: {view.Report!.LostObjects} with lost bytes")],
             "'storage lost ls' names the volumes and offsets, buckets and keys: write those bytes again, restore "
-                + "them from a backup, or delete them"
+                + "them from a backup, or delete them. The old data of a key stays listed for up to an hour"
         );
         PgView[] outdated = [.. views.Where(view => view.Report is { OutdatedObjects: > 0 })];
         Add(
