@@ -68,6 +68,26 @@ public sealed class TenantRestoreTests
             Assert.Equal(1, await ReadAsync(_world.Acme, "acme/disk"));
         });
 
+    [Fact]
+    public void ARestoreIsNotTakenForTheOneBeforeItInTheSameSecond() =>
+        _world.Run(async () =>
+        {
+            VolumeStore store = _world.Acme;
+            VolumeInfo info = await CreateAsync(store, "acme/disk", 1);
+            var overwrite = new VolumeOverwrite(store);
+            var source = new Hole(info.Size);
+            string first = await overwrite.BeginAsync(info, source, overwrite.NameSnapshot([info]), default);
+            Assert.True(await overwrite.TryFillAsync(info, source, first, default));
+            Assert.True(await overwrite.TryOpenAsync(info, source, first, Assert.Fail, default));
+            await store.RemoveSnapshotAsync(Name($"acme/disk@{first}"));
+            info = await store.GetAsync(info.Name);
+
+            string second = overwrite.NameSnapshot([info]);
+
+            Assert.Equal($"{first}-2", second);
+            Assert.False(await overwrite.HasChangedAsync(info, second, default));
+        });
+
     private static ObjectOperation RemovalOf(byte[] key, VolumeInfo volume) =>
         new ObjectOperation()
             .Add(OperationCode.CompareOmap, key: key, value: VolumeDirectory.EncodeEntry(volume.Id))

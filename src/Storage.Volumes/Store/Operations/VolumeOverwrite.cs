@@ -25,14 +25,15 @@ public sealed class VolumeOverwrite(VolumeStore store)
     /// <summary>Whether the overwrite that took this snapshot has ended, and nothing was rolled back since.</summary>
     public static bool HasEnded(VolumeInfo volume, string snapshot) => volume.RollbackNote == Ended + snapshot;
 
-    /// <summary>Chooses a snapshot's name that none of some volumes has.</summary>
+    /// <summary>Chooses a snapshot's name that none of some volumes has. Nor is it that of their last overwrite, whose
+    /// snapshot may be gone: <see cref="HasEnded"/> would take its end for the new one's.</summary>
     public string NameSnapshot(IReadOnlyList<VolumeInfo> volumes)
     {
         string stem = FormattableString.Invariant($"{SnapshotPrefix}{store.Time.GetUtcNow():yyyyMMdd'T'HHmmss'Z'}");
         return Enumerable
             .InfiniteSequence(1, 1)
             .Select(count => count == 1 ? stem : $"{stem}-{count}")
-            .First(name => volumes.All(volume => volume.Snapshots.Find(name) is null));
+            .First(name => volumes.All(volume => volume.Snapshots.Find(name) is null && !HasEnded(volume, name)));
     }
 
     /// <summary>Refuses what cannot succeed, apart from a volume that is in use. It changes nothing.</summary>
