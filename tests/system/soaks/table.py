@@ -262,7 +262,7 @@ def soaks(seed: int) -> list[Soak]:
             [
                 Run(20, ["disks"], label="disks"),
                 Run(30, ["boot"], label="boot"),
-                Run(30, ["upgrade"], label="upgrade", needs=[history()]),
+                Run(60, ["upgrade"], label="upgrade", needs=[history()]),
             ],
             [*LINUX_GUEST, *PACKAGING, disk(5)],
         ),
