@@ -24,6 +24,10 @@ internal sealed partial class AdminRequests(Extremes random, (string Host, int P
         "size min_size pg_num pgp_num pg_autoscale_mode target_size_ratio compression compression_level "
         + "compression_required_ratio quota_bytes quota_objects application rule name";
 
+    // Long lists in long lists would make requests of many times what the port takes, and gigabytes in the fuzzer.
+    private const int MostNestedItems = 20_000;
+
+    private int _outerItems = 1; // the product of the lengths of the lists that are being filled
     private string _method = "";
     private bool _spares;
 
@@ -85,6 +89,7 @@ internal sealed partial class AdminRequests(Extremes random, (string Host, int P
     private void Fill(IMessage message, FieldDescriptor field)
     {
         int count = random.OneIn(20) ? random.Length(5000) : random.Next(1, 3);
+        count = Math.Min(count, Math.Max(2, MostNestedItems / _outerItems));
         if (field.IsMap)
         {
             var map = (IDictionary)field.Accessor.GetValue(message);
@@ -96,10 +101,14 @@ internal sealed partial class AdminRequests(Extremes random, (string Host, int P
         else if (field.IsRepeated)
         {
             var list = (IList)field.Accessor.GetValue(message);
+            int outer = _outerItems;
+            _outerItems *= Math.Max(1, count);
             for (int i = 0; i < count; i++)
             {
                 list.Add(ValueOf(field));
             }
+
+            _outerItems = outer;
         }
         else
         {
