@@ -18,42 +18,96 @@ public sealed class GuessThrottle(TimeProvider time)
     // When each slot has all its tries back. Addresses come first, then names.
     private readonly TimeSpan[] _restored = new TimeSpan[2 * SlotsPerKind];
 
-    /// <summary>Begins a try from an address. A host can choose its address within an IPv6 network, so the network
+    // The slots that are charged for tries which may still turn out right.
+    private readonly Dictionary<int, OpenTries> _open = [];
+
+    /// <summary>Makes one try from an address. A host can choose its address within an IPv6 network, so the network
     /// counts.</summary>
-    public PasswordGuess Begin(IPAddress? address) =>
-        new(
-            this,
-            address is { AddressFamily: AddressFamily.InterNetworkV6, IsIPv4MappedToIPv6: false }
-                ? Convert.ToHexString(address.GetAddressBytes(), 0, 8)
-                : Rpc.Admin.AuditText.AddressOf(address)
-        );
-
-    internal bool TryTake(string text, bool isName)
+    /// <param name="address">Null if it is not known.</param>
+    /// <param name="check">Checks the password. If it throws, the try counts as a wrong one.</param>
+    /// <param name="cancellation">Ends the wait for earlier tries.</param>
+    public async Task<T> TryAsync<T>(
+        IPAddress? address,
+        Func<PasswordGuess, Task<T>> check,
+        CancellationToken cancellation
+    )
     {
-        (int slot, int burst, TimeSpan cost) = BudgetOf(text, isName);
-        lock (_lock)
+        string sender = address is { AddressFamily: AddressFamily.InterNetworkV6, IsIPv4MappedToIPv6: false }
+            ? Convert.ToHexString(address.GetAddressBytes(), 0, 8)
+            : Rpc.Admin.AuditText.AddressOf(address);
+        var guess = new PasswordGuess(this, cancellation);
+        bool isRight = false;
+        try
         {
-            TimeSpan now = time.GetElapsedTime(_began);
-            TimeSpan next = (_restored[slot] > now ? _restored[slot] : now) + cost;
-            bool fits = next - now <= cost * burst;
-            _restored[slot] = fits ? next : _restored[slot];
-            return fits;
+            await guess.CountAsync(SlotOf(sender));
+            T result = await check(guess);
+            isRight = true;
+            return result;
+        }
+        finally
+        {
+            guess.Settle(isRight);
         }
     }
 
-    internal void GiveBack(string text, bool isName)
+    internal static int SlotOfName(string name) => SlotsPerKind + SlotOf(name);
+
+    // Only wrong tries are a reason to refuse, so a try that does not fit waits for the verdicts on those before it.
+    // Each takes its address before its name, so no two wait for each other.
+    internal async Task<bool> TryTakeAsync(int slot, CancellationToken cancellation)
     {
-        (int slot, _, TimeSpan cost) = BudgetOf(text, isName);
-        lock (_lock)
+        (int burst, TimeSpan cost) = BudgetOf(slot);
+        while (true)
         {
-            _restored[slot] -= cost;
+            Task verdict;
+            lock (_lock)
+            {
+                TimeSpan now = time.GetElapsedTime(_began);
+                TimeSpan next = (_restored[slot] > now ? _restored[slot] : now) + cost;
+                OpenTries? open = _open.GetValueOrDefault(slot);
+                if (next - now <= cost * burst)
+                {
+                    _restored[slot] = next;
+                    _open[slot] = open is null ? new OpenTries(1) : open with { Count = open.Count + 1 };
+                    return true;
+                }
+
+                if (open is null)
+                {
+                    return false;
+                }
+
+                verdict = open.NextVerdict.Task;
+            }
+
+            await verdict.WaitAsync(cancellation);
         }
     }
 
-    private static (int Slot, int Burst, TimeSpan Cost) BudgetOf(string text, bool isName)
+    internal void Settle(int slot, bool isRight)
     {
-        int slot = text.GetHashCode(StringComparison.OrdinalIgnoreCase) & (SlotsPerKind - 1);
-        return isName ? (SlotsPerKind + slot, 5, TimeSpan.FromSeconds(30)) : (slot, 20, TimeSpan.FromSeconds(3));
+        lock (_lock)
+        {
+            _restored[slot] -= isRight ? BudgetOf(slot).Cost : TimeSpan.Zero;
+            OpenTries open = _open[slot];
+            _open.Remove(slot);
+            if (open.Count > 1)
+            {
+                _open[slot] = new OpenTries(open.Count - 1);
+            }
+
+            open.NextVerdict.SetResult();
+        }
+    }
+
+    private static int SlotOf(string text) => text.GetHashCode(StringComparison.OrdinalIgnoreCase) & (SlotsPerKind - 1);
+
+    private static (int Burst, TimeSpan Cost) BudgetOf(int slot) =>
+        slot >= SlotsPerKind ? (5, TimeSpan.FromSeconds(30)) : (20, TimeSpan.FromSeconds(3));
+
+    private sealed record OpenTries(int Count)
+    {
+        public TaskCompletionSource NextVerdict { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
 }
 
@@ -62,23 +116,17 @@ public sealed class GuessThrottle(TimeProvider time)
 public sealed class PasswordGuess
 {
     private readonly GuessThrottle _throttle;
-    private readonly List<(string Text, bool IsName)> _taken = [];
+    private readonly CancellationToken _cancellation;
+    private readonly List<int> _slots = [];
 
-    internal PasswordGuess(GuessThrottle throttle, string address)
-    {
-        _throttle = throttle;
-        Take(address, isName: false);
-    }
+    internal PasswordGuess(GuessThrottle throttle, CancellationToken cancellation) =>
+        (_throttle, _cancellation) = (throttle, cancellation);
 
     /// <summary>Whether the address or the name has no try left.</summary>
     public bool IsThrottled { get; private set; }
 
-    /// <summary>Counts the try for a name too.</summary>
-    public PasswordGuess At(string name)
-    {
-        Take(name, isName: true);
-        return this;
-    }
+    /// <summary>Counts the try for a name too; call it once at most. It may wait for other tries of that name.</summary>
+    public Task CountForAsync(string name) => CountAsync(GuessThrottle.SlotOfName(name));
 
     /// <summary>Refuses a try that is throttled.</summary>
     /// <exception cref="LoginFailedException">It is.</exception>
@@ -90,19 +138,14 @@ public sealed class PasswordGuess
         }
     }
 
-    /// <summary>Takes the try back, because it was right.</summary>
-    public void Forgive()
+    internal async Task CountAsync(int slot)
     {
-        _taken.ForEach(one => _throttle.GiveBack(one.Text, one.IsName));
-        _taken.Clear();
-    }
-
-    private void Take(string text, bool isName)
-    {
-        IsThrottled = IsThrottled || !_throttle.TryTake(text, isName);
+        IsThrottled = IsThrottled || !await _throttle.TryTakeAsync(slot, _cancellation);
         if (!IsThrottled)
         {
-            _taken.Add((text, isName));
+            _slots.Add(slot);
         }
     }
+
+    internal void Settle(bool isRight) => _slots.ForEach(slot => _throttle.Settle(slot, isRight));
 }

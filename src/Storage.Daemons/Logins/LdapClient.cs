@@ -54,7 +54,8 @@ internal sealed class LdapClient(LoginProvider provider, Func<IEnumerable<string
         string key = entry is null
             ? CaselessName.KeyOf(LdapRules.WithoutDomain(name))
             : DistinguishedName.KeyOf(entry.Dn);
-        guess.At($"ldap {Provider.Name} {key}").Require();
+        await guess.CountForAsync($"ldap {Provider.Name} {key}");
+        guess.Require();
         if (entry is null)
         {
             throw LoginFailedException.WrongPassword(null);

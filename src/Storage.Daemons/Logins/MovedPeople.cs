@@ -124,9 +124,11 @@ internal sealed class MovedPeople(ILoginHost host, PersonLogins logins, TimeProv
         }
 
         LdapClient client = logins.Clients.Find<LdapClient>(accounts.Key);
-        PasswordGuess guess = logins.Throttle.Begin(sender);
-        ProviderUser user = await client.LogInAsync(request.User.Trim(), request.Password, guess, cancellation);
-        guess.Forgive();
+        ProviderUser user = await logins.Throttle.TryAsync(
+            sender,
+            guess => client.LogInAsync(request.User.Trim(), request.Password, guess, cancellation),
+            cancellation
+        );
         AdmittedPerson admitted = await logins.AdmitAsync(
             logins.Describe(client.Provider, user, user.GroupsAndSelf),
             cancellation

@@ -140,7 +140,8 @@ internal sealed class LoginRequests(ClusterObserver view, Logins logins, TimePro
     private async Task<BrowserLogin> CheckLocalAsync(Visit visit, string user, string password, PasswordGuess guess)
     {
         Principal who = DashboardAccess.PrincipalOf(user, password);
-        if (guess.At(who.Name).IsThrottled)
+        await guess.CountForAsync(who.Name);
+        if (guess.IsThrottled)
         {
             await Task.Delay(s_localDelay, time, visit.Call.RequestAborted);
         }
@@ -155,7 +156,8 @@ internal sealed class LoginRequests(ClusterObserver view, Logins logins, TimePro
     private async Task<BrowserLogin> CheckKeyAsync(Visit visit, string accessKey, string secret, PasswordGuess guess)
     {
         var keys = new LoginKeys(accessKey.Trim(), secret, null, null);
-        guess.At("key " + keys.AccessKey).Require();
+        await guess.CountForAsync("key " + keys.AccessKey);
+        guess.Require();
         AccountLogins accounts = (await view.OpenDataAsync(visit.Patience)).Accounts;
         return await accounts.FindHolderAsync(keys.AccessKey, keys.SecretKey, visit.Patience) is { } holder
             ? new AccessKeyLogin(holder, keys with { Expires = holder.Expires })
@@ -165,11 +167,13 @@ internal sealed class LoginRequests(ClusterObserver view, Logins logins, TimePro
     // After a failure, the request has been answered.
     private async Task<bool> TryAsync(Visit visit, string method, Func<PasswordGuess, Task<BrowserLogin>> check)
     {
-        PasswordGuess guess = view.People.Throttle.Begin(visit.Call.Connection.RemoteIpAddress);
         try
         {
-            BrowserLogin login = await check(guess);
-            guess.Forgive();
+            BrowserLogin login = await view.People.Throttle.TryAsync(
+                visit.Call.Connection.RemoteIpAddress,
+                check,
+                visit.Call.RequestAborted
+            );
             logins.Begin(visit.Call, login, method);
             view.People.CountTry(method, null);
             view.Context.Audit.Add(

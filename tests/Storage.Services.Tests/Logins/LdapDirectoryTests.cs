@@ -290,12 +290,12 @@ public sealed class LdapDirectoryTests
             foreach (string name in new[] { $"{stem}й", $"{stem}Й", $"{stem}и\u0306", $@"a\{stem}й", $@"b\{stem}й" })
             {
                 await FailsAsync(LoginFailure.Refused, "is wrong", () =>
-                    client.LogInAsync(name, "x", throttle.Begin(null), default)
+                    throttle.TryAsync(null, guess => client.LogInAsync(name, "x", guess, default), default)
                 );
             }
 
             await FailsAsync(LoginFailure.Throttled, "wait", () =>
-                client.LogInAsync($"{stem}й", "x", throttle.Begin(null), default)
+                throttle.TryAsync(null, guess => client.LogInAsync($"{stem}й", "x", guess, default), default)
             );
         }
     }
@@ -335,7 +335,7 @@ public sealed class LdapDirectoryTests
         $"dn: {Dn(name)}\nobjectClass: groupOfNames\n" + string.Concat(members.Select(member => $"member: {member}\n"));
 
     private Task<ProviderUser> LogInAsync(LdapClient client, string name = "lena", string password = Slapd.Password) =>
-        client.LogInAsync(name, password, new GuessThrottle(_clock).Begin(null), default);
+        new GuessThrottle(_clock).TryAsync(null, guess => client.LogInAsync(name, password, guess, default), default);
 
     private LdapClient At(string url, Action<LdapSettings>? change = null)
     {

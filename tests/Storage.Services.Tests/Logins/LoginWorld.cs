@@ -123,7 +123,7 @@ internal sealed class LoginWorld : ILoginHost
     public void Warn(string what, Exception failure) => Warnings.Add(failure);
 
     public Task<PersonSession> LogInAsync(string user, string password, CancellationToken cancellation = default) =>
-        People.LogInAsync("corp", user, password, Throttle.Begin(null), cancellation);
+        Throttle.TryAsync(null, guess => People.LogInAsync("corp", user, password, guess, cancellation), cancellation);
 
     public Task TickAfterAsync(int seconds)
     {
