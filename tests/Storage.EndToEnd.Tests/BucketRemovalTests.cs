@@ -11,7 +11,6 @@ namespace Storage.EndToEnd.Tests;
 public sealed class BucketRemovalTests(ClusterFixture cluster)
 {
     private const int Rounds = 150;
-    private const int LongestWait = 60; // ms before the client hangs up: a removal that is refused takes a few
 
     [Fact]
     public async Task AnInterruptedRemovalLosesNothingAndDisturbsNobody()
@@ -27,9 +26,14 @@ public sealed class BucketRemovalTests(ClusterFixture cluster)
         await cluster.WaitAsync("the first objects", () => Task.FromResult(acknowledged.Count > 3));
         var random = new Random(17);
         int refused = 0;
+
+        // The wait before the client hangs up follows the time that a refusal takes, which depends on the machine.
+        double longestWait = 60; // ms
         for (int round = 0; round < Rounds; round++)
         {
-            using var hangUp = new CancellationTokenSource(random.Next(LongestWait));
+            using var hangUp = new CancellationTokenSource(
+                TimeSpan.FromMilliseconds(random.NextDouble() * longestWait)
+            );
             AmazonS3Client client = random.Next(2) == 0 ? here : there;
             try
             {
@@ -38,11 +42,12 @@ public sealed class BucketRemovalTests(ClusterFixture cluster)
             }
             catch (OperationCanceledException)
             {
-                // Interrupted: what this test is about.
+                longestWait *= 1.1; // interrupted: what this test is about
             }
             catch (AmazonS3Exception e) when (e.ErrorCode == "BucketNotEmpty")
             {
                 refused++;
+                longestWait /= 1.1;
             }
 
             if (round % (Rounds / 3) == 10)
