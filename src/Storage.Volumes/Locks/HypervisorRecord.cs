@@ -12,10 +12,14 @@ namespace Storage.Volumes;
 /// in the header's omap  "hypervisor/newest": u64, little-endian;  "hypervisor/heir": the byte 1, or missing
 /// </code>
 /// </summary>
-/// <param name="Newest">That hypervisor's number, or <see cref="ulong.MaxValue"/> if none has written.</param>
-/// <param name="HasHadHeir">Some hypervisor has begun with writes that it found in its guest's memory.</param>
+/// <param name="Newest">That hypervisor's number, or <see cref="Nobody"/>.</param>
+/// <param name="HasHadHeir">Some hypervisor has begun with writes that it found in its guest's memory. Only gateways
+/// of release 1.5 act on it.</param>
 public readonly record struct HypervisorRecord(ulong Newest, bool HasHadHeir)
 {
+    /// <summary>The number while no hypervisor has written.</summary>
+    public const ulong Nobody = ulong.MaxValue;
+
     /// <summary>The number of a rollback, an import or a shrink. A guest that migrates forgets the
     /// <see cref="GuestMarks"/> that it has seen, so only this keeps its destination from repeating older writes.
     /// </summary>
@@ -35,7 +39,7 @@ public readonly record struct HypervisorRecord(ulong Newest, bool HasHadHeir)
             found.GetValueOrDefault(NewestKey),
             out ulong newest
         );
-        return new(hasNewest ? newest : ulong.MaxValue, found.ContainsKey(HeirKey));
+        return new(hasNewest ? newest : Nobody, found.ContainsKey(HeirKey));
     }
 
     /// <summary>Stores it, also in a full pool. A stored <see cref="HasHadHeir"/> stays.</summary>

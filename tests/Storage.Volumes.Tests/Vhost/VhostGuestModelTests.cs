@@ -54,6 +54,7 @@ public sealed class VhostGuestModelTests
                 MigrateIdle,
                 MigrateIdleWithoutGateway,
                 MigrateWithAWrite,
+                MigrateWithAWriteAndReset,
                 Reset,
                 ResetWithoutGateway,
                 BringBackAbandoned,
@@ -109,6 +110,18 @@ public sealed class VhostGuestModelTests
             Submit();
             _abandoned.AddRange(destinations.Select(MoveTo));
             ConnectAndReap();
+            Submit();
+            Reap();
+        }
+
+        private void MigrateWithAWriteAndReset()
+        {
+            VhostFrontEnd[] destinations = [.. Enumerable.Range(0, _random.Next(1, 3)).Select(_ => NewHypervisor())];
+            _world.Restart();
+            Submit();
+            _abandoned.AddRange(destinations.Select(MoveTo));
+            Array.ForEach(_guest.DropInflightArea().Rings, ring => ring.Clear());
+            _guest.Connect().Start();
             Submit();
             Reap();
         }

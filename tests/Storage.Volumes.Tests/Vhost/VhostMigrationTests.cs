@@ -32,10 +32,12 @@ public sealed class VhostMigrationTests : IDisposable
         AssertSuperseded(source, destination);
     }
 
-    [Fact]
-    public void TheSourceDoesNotRepeatWhatAGuestHasGivenUpByAReset()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void TheSourceDoesNotRepeatWhatAGuestHasGivenUpByAReset(bool wasEverServed)
     {
-        VhostFrontEnd source = LoseGatewayWithAWrite(StartAndWrite());
+        VhostFrontEnd source = LoseGatewayWithAWrite(wasEverServed ? StartAndWrite() : NewHypervisor());
         AssertSuperseded(source, NewHypervisor().Start());
     }
 
@@ -89,6 +91,14 @@ public sealed class VhostMigrationTests : IDisposable
         destination.Connect().Start();
         _world.AwaitSighting(_export, destination, queues: 2);
         Assert.Equal((1, 0, 1), LoseGatewayWithAWrite(destination).Connect().Start().Rings[0].Reap());
+    }
+
+    [Fact]
+    public void ASourceThatNoGatewayCanIdentifyDoesNotRepeatWhatWasGivenUp()
+    {
+        VhostFrontEnd source = LoseGatewayWithAWrite(NewHypervisor());
+        _world.ForgetSightings(_export);
+        AssertSuperseded(source, NewHypervisor().Start());
     }
 
     [Fact]

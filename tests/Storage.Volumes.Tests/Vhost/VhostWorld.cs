@@ -66,8 +66,10 @@ internal sealed class VhostWorld : IDisposable
     public void AwaitSighting(VhostExport export, VhostFrontEnd hypervisor, int queues)
     {
         var file = new SightingFile(new VhostOptions(_folder), export, (ulong)_guests.IndexOf(hypervisor) + 1);
-        LoopsWorld.Until(() => file.Find() is { HadGuest: 1 } sighting && sighting.Queues == queues);
+        LoopsWorld.Until(() => file.Find()?.Queues == queues);
     }
+
+    public void ForgetSightings(VhostExport export) => File.Delete(SightingFile.PathOf(_folder, export));
 
     public double Metric(string name) => Gateway.Metric($"storage_vhost_{name}", Server.WriteMetricsAsync).Single();
 

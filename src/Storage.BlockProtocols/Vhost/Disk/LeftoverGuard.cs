@@ -65,7 +65,7 @@ internal sealed class LeftoverGuard(
         {
             // The guest that migrates to it may bring writes from before the command.
             int safeQueues = record.Newest == HypervisorRecord.Command ? 0 : VirtioBlock.MostQueues;
-            sightings.Put(record.Newest, GuestMarks.GenerationOf(session.Info), safeQueues, hadGuest: false);
+            sightings.Put(record.Newest, GuestMarks.GenerationOf(session.Info), safeQueues);
         }
     }
 
@@ -155,7 +155,7 @@ internal sealed class LeftoverGuard(
         if (Area == area && queue.IsStarted) // otherwise the answer may be from after a migration
         {
             area.NewestSeen = record.Newest;
-            sightings.Put(record.Newest, _generation, VirtioBlock.MostQueues, hadGuest: true);
+            sightings.Put(record.Newest, _generation, VirtioBlock.MostQueues);
         }
     }
 
@@ -167,8 +167,8 @@ internal sealed class LeftoverGuard(
         _isLookingIdle = false;
         if (record is { Newest: var newest } && Area == area && served > 0 && CountServedQueues() >= served)
         {
-            int known = sightings.Find() is { } last && IsUnchangedSince(last, newest) ? last.Queues : 0;
-            sightings.Put(newest, _generation, Math.Max(served, known), hadGuest: true);
+            long known = sightings.Find() is { } last && IsUnchangedSince(last, newest) ? last.Queues : 0;
+            sightings.Put(newest, _generation, Math.Max(served, known));
         }
 
         OnIdle();
@@ -225,7 +225,7 @@ internal sealed class LeftoverGuard(
 
             area.HasArrived = true;
             area.NewestSeen = area.Hypervisor; // an earlier writer may come back under its old number
-            sightings.Put(area.Hypervisor, _generation, VirtioBlock.MostQueues, hadGuest: true);
+            sightings.Put(area.Hypervisor, _generation, VirtioBlock.MostQueues);
         }
 
         area.LockOwner = _lockOwner = session.LockOwner;
@@ -251,9 +251,10 @@ internal sealed class LeftoverGuard(
             return false;
         }
 
-        // An old hypervisor in which no guest was seen is a destination, or has been one and has passed the guest on.
+        // An old hypervisor may be a destination whose source has begun to write during the migration. But one that has
+        // had the guest unseen and has passed it on looks the same, and its writes would replace newer data.
         return record.Newest == HypervisorRecord.Command
-            || (!IsHypervisorNew && (record.HasHadHeir || last is { HadGuest: not 0 }));
+            || (!IsHypervisorNew && record.Newest != HypervisorRecord.Nobody);
     }
 
     // All commands have the same number, so only the generation tells two of them apart.

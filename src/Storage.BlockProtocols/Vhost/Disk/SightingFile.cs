@@ -12,9 +12,8 @@ namespace Storage.Vhost;
 /// <param name="Newest">The header's <see cref="Volumes.HypervisorRecord.Newest"/>.</param>
 /// <param name="Generation">The header's <see cref="Volumes.GuestMarks.GenerationOf"/>.</param>
 /// <param name="Queues">It holds for the queues with lower numbers than this.</param>
-/// <param name="HadGuest">1 if the guest was running there; 0 if the hypervisor was only starting.</param>
 [StructLayout(LayoutKind.Sequential)]
-internal readonly record struct Sighting(ulong Process, ulong Newest, ulong Generation, int Queues, int HadGuest);
+internal readonly record struct Sighting(ulong Process, ulong Newest, ulong Generation, long Queues);
 
 /// <summary>
 /// Keeps the last <see cref="Sighting"/> of each hypervisor of a socket for the gateway's next process. The
@@ -61,9 +60,9 @@ internal sealed class SightingFile(VhostOptions options, VhostExport export, ulo
         process != 0 && Array.Find(ReadAll(), one => one.Process == process) is { Process: not 0 } found ? found : null;
 
     /// <summary>Replaces the hypervisor's sighting.</summary>
-    public void Put(ulong newest, ulong generation, int queues, bool hadGuest)
+    public void Put(ulong newest, ulong generation, long queues)
     {
-        var sighting = new Sighting(process, newest, generation, queues, hadGuest ? 1 : 0);
+        var sighting = new Sighting(process, newest, generation, queues);
         Sighting[] before = process == 0 ? [sighting] : ReadAll();
         if (before.Contains(sighting))
         {
