@@ -48,6 +48,9 @@ public sealed record Principal(string Name, string Key, EntityRole Role = Entity
         : map.Security.Entities.GetValueOrDefault(Name) is { } entity && IsHolderOf(entity) ? entity.Rights
         : null;
 
+    /// <summary>Whether the map knows it, and its rights do not reach operators' objects.</summary>
+    public bool IsTenantIn(ClusterMap map) => RightsIn(map) is { IsOperator: false };
+
     /// <summary>Writes it behind a message that is forwarded; nothing for <see cref="Anybody"/>, whom older releases do
     /// not know to be named.</summary>
     /// <param name="writer">Where to.</param>

@@ -52,7 +52,7 @@ internal sealed class PortalKeeper : IDisposable
         _dropped = dropped;
         _openerName = core.Options.Name;
         _targets = new TargetGateway(core, new StoredTargetDirectory(core.Store, context.Warn), _portals);
-        if (core.Options.ClientIdentity?.RightsIn(session.Inner.Map!) is { IsOperator: false })
+        if (core.Options.ClientIdentity?.IsTenantIn(session.Inner.Map!) == true)
         {
             context.Warn("iSCSI, NVMe/TCP and NFS stay off: they need the identity of a node or of an administrator");
             return;

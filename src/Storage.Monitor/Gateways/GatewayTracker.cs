@@ -73,7 +73,7 @@ internal sealed class GatewayTracker(MapLeader leader)
         string owner = sender.Key.Length == 0 ? "" : sender.Name;
         GatewayRecord? known = GatewayRecord.Find(map, report.Name);
         Heard? before = _heard.GetValueOrDefault(report.Name);
-        bool isTenant = sender.RightsIn(map) is { IsOperator: false };
+        bool isTenant = sender.IsTenantIn(map);
         if (known is { State: not GatewayState.Stopped, Owner.Length: > 0 } && known.Owner != owner && isTenant)
         {
             return $"{known.Owner} runs a gateway of that name";

@@ -117,7 +117,7 @@ public sealed class JobRunner(ClusterServices services)
             _pools.Remove(gone);
         }
 
-        if (map.Level < FormatLevel.OperatorObjects || Context.Client.Identity?.RightsIn(map) is { IsOperator: false })
+        if (map.Level < FormatLevel.OperatorObjects || Context.Client.Identity?.IsTenantIn(map) == true)
         {
             return; // there are no tables yet, or OSDs refuse them to this gateway, which is a tenant's
         }

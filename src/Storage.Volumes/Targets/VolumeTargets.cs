@@ -17,8 +17,7 @@ namespace Storage.Volumes;
 public sealed class VolumeTargets(VolumeStore store)
 {
     /// <summary>Whether this store's identity can read and write the records.</summary>
-    public bool IsReachable =>
-        store.Client is not { Identity: { } own, Map: { } map } || own.RightsIn(map) is not { IsOperator: false };
+    public bool IsReachable => store.Client is not { Identity: { } own, Map: { } map } || !own.IsTenantIn(map);
 
     /// <summary>The pools that may have tables; none if the cluster cannot have targets or this identity cannot read
     /// them.</summary>
