@@ -81,6 +81,27 @@ public sealed class LostBlockTests
         });
 
     [Fact]
+    public void AFlatteningThatMeetsTheBlockNamesAllStepsThatLetItGoOn() =>
+        Run(async () =>
+        {
+            VolumeName before = s_clone with { Snapshot = "before" };
+            await _store.CreateSnapshotAsync(before);
+            Assert.EndsWith(
+                "write the lost bytes again, remove its snapshots, and repeat this command to go on",
+                (await Assert.ThrowsAsync<ObjectOperationException>(FlattenAsync)).Message
+            );
+            _clone = await _store.OpenAsync(s_clone);
+            Assert.Equal(ResultCode.Ok, await WriteAsync(_clone, Lost, Block));
+            await Assert.ThrowsAsync<ObjectOperationException>(FlattenAsync);
+            await _store.RemoveSnapshotAsync(before);
+            Assert.Null((await FlattenAsync()).Parent);
+            _clone = await _store.OpenAsync(s_clone);
+            await AssertReadsAsync(0, Size);
+
+            Task<VolumeInfo> FlattenAsync() => _store.Flattener.FlattenAsync(s_clone).AsTask();
+        });
+
+    [Fact]
     public void AllWhoLackTheBlockAreNamedAlsoAfterTheirRemoval() =>
         Run(async () =>
         {

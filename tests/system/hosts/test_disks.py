@@ -347,8 +347,12 @@ class Disks(HostsCase):
         size = int(self.osds()[2]["total_bytes"])
         run("truncate", "-s", "+1G", self.data / "hosts/host3/disks/0.img")
         self.on(3, "losetup --set-capacity /dev/rda; storage osd activate --all; storage daemon stop osd.2")
-        self.on(3, "storage store grow --data /var/lib/storage/osd.2; storage node start")
+        told = self.on(3, "storage store grow --data /var/lib/storage/osd.2 2>&1; storage node start")
         until("the new size", lambda: int(self.osds()[2]["total_bytes"]) == size + (1 << 30))
+        self.assertIn("run 'storage crush reweight OSD WEIGHT' with its size in TiB", told)
+        weight = (size + (1 << 30)) / (1 << 40)
+        self.on(3, f"storage crush reweight osd.2 {weight:.6f}")
+        self.assertAlmostEqual(weight, self.osds()[2]["crush_weight"], places=4)
 
         self.on(3, "storage osd deactivate 2")
         self.on(3, "rm -r /var/lib/storage/removed")

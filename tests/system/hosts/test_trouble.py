@@ -153,6 +153,7 @@ class Trouble(HostsCase):
         self.refused(4, f"{rebuild} --recovery-file recovery.pem", "no answer from osd.1")
         self.on(2, "storage daemon start osd.1")
         self.on(4, f"{rebuild} --recovery-file recovery.pem")
+        self.refused(1, "storage status", "were replaced, run 'storage join' with a new token")
         self.join_again()
         self.assertEqual(4, len(self.ask(1, "mon status")["quorum"]))
 
