@@ -125,7 +125,7 @@ public sealed class PasswordGuess
     /// <summary>Whether the address or the name has no try left.</summary>
     public bool IsThrottled { get; private set; }
 
-    /// <summary>Counts the try for a name too; call it once at most. It may wait for other tries of that name.</summary>
+    /// <summary>Counts the try for a name too, at most once. It may wait for other tries of that name.</summary>
     public Task CountForAsync(string name) => CountAsync(GuessThrottle.SlotOfName(name));
 
     /// <summary>Refuses a try that is throttled.</summary>
