@@ -41,7 +41,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
         await HoldsAsync("osd.2 counts as up", TimeSpan.FromSeconds(2), 2, osd => osd.Up);
         Assert.Contains(
             "'storage osd unset nodown' at once if clients wait",
-            (await cluster.StorageAsync("health", "detail")).Output
+            (await cluster.StorageAsync("health", "--detail")).Expect().Output
         );
         await OkAsync("osd", "unset", "nodown");
         await OsdAsync(2, "is down", osd => !osd.Up);

@@ -1,4 +1,5 @@
 """Bad situations: each has a clear answer, and loses nothing."""
+import json
 import shutil
 import subprocess
 import time
@@ -153,7 +154,10 @@ class Trouble(HostsCase):
         self.refused(4, f"{rebuild} --recovery-file recovery.pem", "no answer from osd.1")
         self.on(2, "storage daemon start osd.1")
         self.on(4, f"{rebuild} --recovery-file recovery.pem")
-        self.refused(1, "storage status", "were replaced, run 'storage join' with a new token")
+        self.refused(4, f"storage --data {self.data} status", "copy a node's list of monitors into a client's")
+        client, node = (json.loads((folder / "cluster.json").read_text()) for folder in (self.data, self.state(4)))
+        (self.data / "cluster.json").write_text(json.dumps({**client, "monitors": node["monitors"]}))
+        self.outside("status")
         self.join_again()
         self.assertEqual(4, len(self.ask(1, "mon status")["quorum"]))
 
