@@ -260,7 +260,7 @@ def soaks(seed: int) -> list[Soak]:
             "A node with encrypted disks, in a Linux guest, gets other disks, and loses its power and its monitor. Or "
             "it boots under systemd, and a disk hangs. Or it is upgraded from release 1.5 and taken back.",
             [
-                Run(20, ["disks"], label="disks"),
+                Run(55, ["disks"], label="disks"),
                 Run(30, ["boot"], label="boot"),
                 Run(60, ["upgrade"], label="upgrade", needs=[history()]),
             ],
