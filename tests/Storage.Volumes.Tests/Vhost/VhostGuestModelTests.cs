@@ -105,10 +105,7 @@ public sealed class VhostGuestModelTests
 
         private void MigrateWithAWrite()
         {
-            VhostFrontEnd[] destinations = [.. Enumerable.Range(0, _random.Next(1, 3)).Select(_ => NewHypervisor())];
-            _world.Restart();
-            Submit();
-            _abandoned.AddRange(destinations.Select(MoveTo));
+            MoveOnWithAWaitingWrite();
             ConnectAndReap();
             Submit();
             Reap();
@@ -116,11 +113,8 @@ public sealed class VhostGuestModelTests
 
         private void MigrateWithAWriteAndReset()
         {
-            VhostFrontEnd[] destinations = [.. Enumerable.Range(0, _random.Next(1, 3)).Select(_ => NewHypervisor())];
-            _world.Restart();
-            Submit();
-            _abandoned.AddRange(destinations.Select(MoveTo));
-            Array.ForEach(_guest.DropInflightArea().Rings, ring => ring.Clear());
+            MoveOnWithAWaitingWrite();
+            ResetUnseen();
             _guest.Connect().Start();
             Submit();
             Reap();
@@ -131,10 +125,20 @@ public sealed class VhostGuestModelTests
         private void ResetWithoutGateway()
         {
             _world.Restart();
-            Array.ForEach(_guest.DropInflightArea().Rings, ring => ring.Clear());
+            ResetUnseen();
             Submit();
             ConnectAndReap();
         }
+
+        private void MoveOnWithAWaitingWrite()
+        {
+            VhostFrontEnd[] destinations = [.. Enumerable.Range(0, _random.Next(1, 3)).Select(_ => NewHypervisor())];
+            _world.Restart();
+            Submit();
+            _abandoned.AddRange(destinations.Select(MoveTo));
+        }
+
+        private void ResetUnseen() => Array.ForEach(_guest.DropInflightArea().Rings, ring => ring.Clear());
 
         private VhostFrontEnd NewHypervisor()
         {
