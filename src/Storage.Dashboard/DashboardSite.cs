@@ -113,6 +113,11 @@ public sealed class DashboardSite
             }
 
             visit = visit with { User = await _visitors.FindAsync(call, isPage, patience.Token) };
+            if (visit.User is not null && TenantSite.PatienceOf(path) is { } longer)
+            {
+                patience.CancelAfter(longer);
+            }
+
             await RouteAsync(visit = visit with { Run = _runner.Find(visit["job"], visit.User) });
         }
         catch (Exception e)
@@ -161,12 +166,13 @@ public sealed class DashboardSite
         (int status, string text) = failure switch
         {
             OperationCanceledException
+            or UnansweredPartException
             or RpcException { StatusCode: StatusCode.Unavailable } when !visit.View.HasLeader => (
                 503,
                 "This needs a quorum of the monitors. Overview, Alerts, Nodes, OSDs and Pools show the last known "
                     + "state."
             ),
-            OperationCanceledException => (
+            OperationCanceledException or UnansweredPartException => (
                 503,
                 "The cluster does not answer in time. Perhaps a PG that this page needs is not active."
             ),

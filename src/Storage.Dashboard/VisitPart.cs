@@ -20,7 +20,15 @@ public abstract class VisitPart : ComponentBase
     public override async Task SetParametersAsync(ParameterView parameters)
     {
         parameters.SetParameterProperties(this);
-        await LoadAsync();
+        try
+        {
+            await LoadAsync();
+        }
+        catch (OperationCanceledException e)
+        {
+            throw new UnansweredPartException(e);
+        }
+
         await base.SetParametersAsync(ParameterView.Empty);
     }
 

@@ -52,6 +52,12 @@ internal sealed class TenantSite(ClusterObserver view, ChangeRunner runner)
                 or "/my/jobs"
                 or "/my/usage";
 
+    /// <summary>How long a page may wait for the cluster; null if it is none of these, or if the browser asks for it
+    /// again by itself. A login's first page has to get keys, and to find a gateway, which alone may take 10 seconds.
+    /// </summary>
+    public static TimeSpan? PatienceOf(string path) =>
+        IsPage(path) && path != "/my/jobs" ? TimeSpan.FromSeconds(30) : null;
+
     /// <summary>Whether a request is for these pages.</summary>
     public static bool Serves(Visit visit) => Serves(visit.Call.Request.Path.Value ?? "");
 
