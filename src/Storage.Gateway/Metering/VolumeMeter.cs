@@ -37,8 +37,9 @@ internal sealed class VolumeMeter(long pool, VolumeName name, string tenure)
 
     public void AddClients(int change) => Interlocked.Add(ref _clients, change);
 
-    /// <summary>The last hour in which it had a client.</summary>
-    public long LastUsedHour { get; set; }
+    /// <summary>The last hour in which it was new or had counted something; null before the next writing of usage.
+    /// </summary>
+    public long? LastUsedHour { get; set; }
 
     /// <inheritdoc cref="VolumeSession.Count"/>
     public void Count(VolumeOperation operation, long bytes, ResultCode result, TimeSpan took)

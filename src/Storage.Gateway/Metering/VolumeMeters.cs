@@ -137,6 +137,7 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
         long hour = UsageKey.HourOf(time.GetUtcNow());
         foreach (VolumeMeter meter in meters)
         {
+            meter.LastUsedHour ??= hour;
             UsageCounts counts = meter.Counts; // once, since another loop may be counting
             if (counts != meter.Billed)
             {

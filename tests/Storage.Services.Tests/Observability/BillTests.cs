@@ -5,6 +5,7 @@ using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Gateway;
 using Storage.Messaging;
+using Storage.Reactor.Metrics;
 using Storage.S3.Backend;
 using Storage.S3.Users;
 using Storage.Services;
@@ -284,6 +285,27 @@ public sealed class BillTests
             await writing;
             Assert.Equal([("fast", 20L), ("slow", 2L)], await TransfersAsync());
         });
+
+    [Fact]
+    public void AVolumeThatNobodyUsesKeepsItsMetricsForAnHour()
+    {
+        var meters = new VolumeMeters(Store.Client, Store.Time);
+        _world.Run(async () =>
+            meters.AddClient(await Store.CreateAsync(Name("fast/idle"), ObjectBytes), 0).AddClients(-1)
+        );
+
+        List<bool> listed = [];
+        for (int minute = 0; minute <= 120; minute += 30)
+        {
+            _world.Run(meters.WriteUsageAsync);
+            var page = new MetricPage();
+            meters.Write(page);
+            listed.Add(page.ToString().Contains("idle", StringComparison.Ordinal));
+            _world.Run(() => Task.Delay(TimeSpan.FromMinutes(30), Store.Time));
+        }
+
+        Assert.True(listed is [true, true, true, _, false], string.Join(' ', listed));
+    }
 
     [Theory]
     [InlineData(" 2", "2", "t,t")] // an upgrade
