@@ -66,8 +66,8 @@ public sealed class FullShareTests
             await bench.SettleAsync(share);
             Assert.InRange((await share.GetUsageAsync()).Ok().FreeBytes, 500_000, 4 << 20);
             CrashableVolume? image = null;
-            int writes = bench.Random.Next(1, 1500);
-            volume.Changing += () => image ??= --writes == 0 ? volume.Crash() : null;
+            int writes = 0;
+            volume.Changing += () => image = bench.Random.Next(++writes) == 0 ? volume.Crash() : image;
             await bench.ExpectNoLeakAsync(share, volume);
             await bench.ExpectNoLeakAsync(await bench.MountAsync(image!), image!);
         });
