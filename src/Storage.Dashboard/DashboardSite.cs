@@ -176,6 +176,7 @@ public sealed class DashboardSite
                 503,
                 "The cluster does not answer in time. Perhaps a PG that this page needs is not active."
             ),
+            TimeoutException => (503, failure.Message),
             UnauthorizedAccessException or ServiceException { Code: ErrorCode.NotPermitted } => (403, failure.Message),
             FileNotFoundException => (404, failure.Message),
             _ => (400, Failures.Describe(failure) ?? failure.Message),

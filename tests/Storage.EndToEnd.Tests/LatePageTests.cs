@@ -21,13 +21,25 @@ public sealed class LatePageTests(ClusterFixture cluster)
         {
             await ExpectRefusalAsync("/volume?name=volumes/demo", "The cluster does not answer in time");
             await ExpectRefusalAsync("/my/volume?name=volumes/demo", "the storage does not answer");
+            await ExpectRefusalAsync("/schedules", "does not answer");
+            await ExpectNoClaimAsync("/backups", "does not answer");
+            await ExpectNoClaimAsync("/my/backups", "cannot be read now");
         });
 
-        async Task ExpectRefusalAsync(string path, string text)
+        async Task ExpectRefusalAsync(string path, string text) =>
+            Assert.Equal(503, (await GetAsync(path, text)).Status);
+
+        async Task ExpectNoClaimAsync(string path, string text)
+        {
+            IAPIResponse answer = await GetAsync(path, text);
+            Assert.DoesNotContain("No backup target", await answer.TextAsync(), StringComparison.Ordinal);
+        }
+
+        async Task<IAPIResponse> GetAsync(string path, string text)
         {
             IAPIResponse answer = await browser.Window.APIRequest.GetAsync(path, new() { Timeout = 90_000 });
             Assert.Contains(text, await answer.TextAsync(), StringComparison.Ordinal);
-            Assert.Equal(503, answer.Status);
+            return answer;
         }
     }
 
