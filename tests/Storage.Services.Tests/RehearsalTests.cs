@@ -258,6 +258,16 @@ public sealed class RehearsalTests(ITestOutputHelper output)
     }
 
     [Fact]
+    public void TheDataOfAFullPgStaysTogetherWhenItsPoolIsConverted()
+    {
+        const long GiB = 1L << 30;
+        var figures = ModelCluster.FiguresOf(new ModelCluster(1, 16, 1).WithPool("p", "3").Map, pgBytes: 0);
+        figures.Pools[0].Bytes[5] = 4 * GiB;
+        var request = new RehearseRequest { Change = "pool set p redundancy 4+2" };
+        Assert.Equal(GiB, Forecast.Make(figures, request).Result.FullestAtEnd.UsedBytes);
+    }
+
+    [Fact]
     public void ASplitMovesOnlyTheNewPgs()
     {
         ModelCluster cluster = new ModelCluster(1, 16, 2).WithPool("p", "3");

@@ -179,17 +179,18 @@ public sealed class Forecast
         OsdLoads loads
     )
     {
-        (long bytes, long objects) = (0, 0);
+        long objects = 0;
         foreach (GroupFate fate in fates.Where(fate => fate.Lasting <= Harm.Degraded && fate.Places.Length > 0))
         {
             loads.DrainFrom(fate);
-            (bytes, objects) = (bytes + fate.Bytes, objects + fate.Objects);
-        }
-
-        foreach ((OsdId osd, double share) in PoolSpace.SharesOf(target, group => After.Locate(group).Up))
-        {
-            loads.DrainTo(osd, source, (long)(bytes * share));
-            row.BytesMoved += (long)(bytes * share);
+            objects += fate.Objects;
+            PgId[] parts = [.. fate.FindGroupsIn(target)];
+            long memberBytes = fate.Bytes / parts.Length / (target.Layout?.DataShards ?? 1);
+            foreach (OsdId osd in parts.SelectMany(part => After.Locate(part).Up))
+            {
+                loads.DrainTo(osd, source, memberBytes);
+                row.BytesMoved += memberBytes;
+            }
         }
 
         Result.ObjectsMoved += objects * target.Size;

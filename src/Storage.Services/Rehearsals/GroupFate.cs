@@ -81,17 +81,21 @@ public sealed record GroupFate(PoolInfo Pool, uint Seed, PgId? Source, OsdId[] H
         );
     }
 
-    // All tiers place an object by the same hash, so the PGs that have its name and its data share their lowest bits.
-    private IEnumerable<Harm> FindNamesIn(GroupFate[] directory)
+    /// <summary>Where its objects belong in another tier: one PG for each of some equal parts of its hashes. All tiers
+    /// place an object by the same hash, so these PGs share their lowest bits with this one.</summary>
+    internal IEnumerable<PgId> FindGroupsIn(PoolInfo tier)
     {
-        PoolInfo tier = directory[0].Pool;
         uint step = 1u << PgSplit.BitsOf(Seed, Pool.PgCount);
         for (uint hash = Seed; hash <= Math.Max(Seed, tier.PgMask); hash += step)
         {
-            Harm harm = directory[ClusterMap.GroupOf(tier, hash).Seed].Worst;
-            yield return harm >= Harm.Unavailable ? harm : Harm.None;
+            yield return ClusterMap.GroupOf(tier, hash);
         }
     }
+
+    private IEnumerable<Harm> FindNamesIn(GroupFate[] directory) =>
+        FindGroupsIn(directory[0].Pool)
+            .Select(group => directory[group.Seed].Worst)
+            .Select(harm => harm >= Harm.Unavailable ? harm : Harm.None);
 
     private static IEnumerable<GroupFate> JudgeEach(TrialChange change)
     {
