@@ -1,7 +1,6 @@
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Monitor.Core;
-using Storage.Monitor.Status;
 using Storage.Monitor.Trials;
 using ClusterFiguresReply = Storage.Rpc.Admin.ClusterFiguresReply;
 
