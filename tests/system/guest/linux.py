@@ -191,7 +191,8 @@ class Linux:
 def _network(ports: Mapping[str, int]) -> str:
     # The form with a command starts one relay for each connection; NVMe/TCP has a connection for each queue.
     # qemu gives the relay's standard error to the guest too, where a refused connection would read as the answer.
-    relay = "socat -lf /dev/null STDIO TCP:127.0.0.1"
+    # Without shut-down, the guest would learn half a second late that a server has closed its connection.
+    relay = "socat -lf /dev/null STDIO,,shut-down TCP:127.0.0.1"
     relays = (f"guestfwd=tcp:{seen}-cmd:{relay}:{port},,nodelay" for seen, port in ports.items())
     return ",".join(["user,id=net,restrict=on,ipv6=off", *relays])
 
