@@ -54,6 +54,9 @@ public readonly record struct PgView(
     /// copy or a primary makes it do that.</summary>
     internal bool PeersBriefly { get; init; }
 
+    /// <summary>Whether a scrub or a read has found damage in it that is not repaired yet.</summary>
+    internal bool IsInconsistent => Is("inconsistent") || Report is { ScrubErrors: > 0 };
+
     /// <summary>Whether the state has a word.</summary>
     /// <param name="word">As in <c>degraded</c>.</param>
     /// <returns>True if so.</returns>

@@ -396,7 +396,7 @@ public static class HealthReport
             [.. degraded.Select(Describe)],
             "recovery mends this by itself where enough OSDs are up and in"
         );
-        PgView[] damaged = [.. views.Where(view => view.Is("inconsistent") || view.Report is { ScrubErrors: > 0 })];
+        PgView[] damaged = [.. views.Where(view => view.IsInconsistent)];
         Add(
             findings,
             HealthCodes.OsdScrubErrors,

@@ -55,6 +55,7 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
         }
 
         BlameWholePoolsAndDamage();
+        BlameSpoilingDisks();
         foreach (HealthCode[] row in s_follows.Where(row => findings[row[0]] is not null))
         {
             foreach (Cause cause in CausesOf(findings[row[0]]!))
@@ -167,6 +168,25 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
             {
                 Own(findings[code]!).Harms(states.OwnerOf(view), DataState.Damaged);
             }
+        }
+    }
+
+    // A disk that is known to spoil data explains why its PGs are inconsistent. They stay so while its OSD is away, and
+    // 'pg repair' cannot change that.
+    private void BlameSpoilingDisks()
+    {
+        if (findings[HealthCodes.PgDamaged] is not { } damaged)
+        {
+            return;
+        }
+
+        HealthFinding?[] signs = [findings[HealthCodes.OsdDiskErrors], findings[HealthCodes.OsdLostWrites]];
+        Cause[] disks = [.. signs.OfType<HealthFinding>().SelectMany(CausesOf)];
+        foreach ((PgView view, _) in states.Groups.Where(group => group.View.IsInconsistent))
+        {
+            string[] osds = [.. map.AssignedTo(view.Group).Select(osd => osd.ToString())];
+            Cause[] blamed = Array.FindAll(disks, disk => disk.Daemons.Intersect(osds).Any());
+            Array.ForEach(blamed.Length > 0 ? blamed : [Own(damaged)], cause => cause.Explains(damaged));
         }
     }
 
