@@ -1,16 +1,16 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
+using Storage.Reactor.Native;
 
 namespace Storage.Cli.Commands;
 
 /// <summary>Finds the login of the person who has typed a command.</summary>
-internal static partial class LoginName
+internal static class LoginName
 {
     private const string LoginUid = "/proc/self/loginuid";
 
     /// <summary>Who has called <c>sudo</c>, or else who has logged in, or else the process's user.</summary>
     public static string Find() =>
-        Choose(Environment.GetEnvironmentVariable("SUDO_USER"), ReadLoginUid(), Environment.UserName);
+        Choose(Environment.GetEnvironmentVariable("SUDO_USER"), ReadLoginUid(), NameOf(LocalUsers.Own));
 
     /// <summary>The rule of <see cref="Find"/>.</summary>
     /// <param name="sudoUser">The variable <c>SUDO_USER</c>, which says only "root" after a second sudo.</param>
@@ -30,11 +30,6 @@ internal static partial class LoginName
             ? uid
             : null;
 
-    // The C library also knows the users of a directory. The name is the first member of its answer.
     private static string NameOf(uint uid) =>
-        (FindUser(uid) is not 0 and var user ? Marshal.PtrToStringUTF8(Marshal.ReadIntPtr(user)) : null)
-        ?? string.Create(CultureInfo.InvariantCulture, $"uid {uid}");
-
-    [LibraryImport("libc", EntryPoint = "getpwuid")]
-    private static partial nint FindUser(uint uid);
+        LocalUsers.FindName(uid) ?? string.Create(CultureInfo.InvariantCulture, $"uid {uid}");
 }

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
-using System.Runtime.InteropServices;
 using Storage.Reactor.Files;
+using Storage.Reactor.Native;
 
 namespace Storage.Cli.Commands;
 
@@ -8,7 +8,7 @@ namespace Storage.Cli.Commands;
 /// profile says, so the cache uses only folders that nobody else can change, and only files that are whole.</summary>
 /// <param name="root">The user's folder for caches, such as <c>~/.cache</c>.</param>
 /// <param name="user">The number of the user who has to own it.</param>
-internal sealed partial class ProfileCache(string root, uint user)
+internal sealed class ProfileCache(string root, uint user)
 {
     private const int MostBytes = 4 << 20;
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
@@ -20,12 +20,12 @@ internal sealed partial class ProfileCache(string root, uint user)
     {
         if (Environment.GetEnvironmentVariable("XDG_CACHE_HOME") is ['/', ..] caches)
         {
-            return new ProfileCache(caches, EffectiveUser());
+            return new ProfileCache(caches, LocalUsers.Own);
         }
 
         // The daemons' account is at home in the node's folder, which is no place for a cache.
         return Environment.GetEnvironmentVariable("HOME") is ['/', ..] home and not NodeFile.DefaultFolder
-            ? new ProfileCache(Path.Combine(home, ".cache"), EffectiveUser())
+            ? new ProfileCache(Path.Combine(home, ".cache"), LocalUsers.Own)
             : null;
     }
 
@@ -107,7 +107,4 @@ internal sealed partial class ProfileCache(string root, uint user)
         new DirectoryInfo(folder) is { Exists: true } found
         && (found.UnixFileMode & (UnixFileMode.GroupWrite | UnixFileMode.OtherWrite)) == 0
         && FileStatus.Of(folder)?.User == user;
-
-    [LibraryImport("libc", EntryPoint = "geteuid")]
-    private static partial uint EffectiveUser();
 }

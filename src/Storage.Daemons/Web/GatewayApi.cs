@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Builder;
@@ -13,6 +14,7 @@ using Storage.Daemons.Gateways;
 using Storage.Gateway;
 using Storage.Hosting;
 using Storage.Reactor.Metrics;
+using Storage.Reactor.Native;
 using Storage.Reactor.Sockets;
 using Storage.Services;
 
@@ -127,11 +129,9 @@ internal sealed class GatewayApi : IAsyncDisposable
     private Task CheckKeysAsync()
     {
         CancellationToken ending = _ending.Token;
+        string user = LocalUsers.FindName(LocalUsers.Own) ?? LocalUsers.Own.ToString(CultureInfo.InvariantCulture);
         return _session.Thread.InvokeAsync(() =>
-            new FailoverKeys(_services.Context, Environment.UserName, _context.Warn).RunAsync(
-                () => _context.NameInCluster,
-                ending
-            )
+            new FailoverKeys(_services.Context, user, _context.Warn).RunAsync(() => _context.NameInCluster, ending)
         );
     }
 

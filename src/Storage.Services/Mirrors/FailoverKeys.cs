@@ -13,7 +13,7 @@ namespace Storage.Services;
 /// them. It notes each <see cref="KeyUse"/> beside the mirrors' records, as <c>keys/GATEWAY/VOLUME</c>. It goes on
 /// with a promoted copy until the passphrase opens it.</summary>
 /// <param name="context">The gateway.</param>
-/// <param name="user">The user that it runs as.</param>
+/// <param name="user">The name or the number of the user that it runs as.</param>
 /// <param name="warn">Takes a line about something that has failed and will be tried again.</param>
 public sealed class FailoverKeys(ServiceContext context, string user, Action<string> warn)
 {
