@@ -261,7 +261,7 @@ def soaks(seed: int) -> list[Soak]:
             "it boots under systemd, and a disk hangs. Or it is upgraded from release 1.5 and taken back.",
             [
                 Run(55, ["disks"], label="disks"),
-                Run(30, ["boot"], label="boot"),
+                Run(80, ["boot"], label="boot"),
                 Run(60, ["upgrade"], label="upgrade", needs=[history()]),
             ],
             [*LINUX_GUEST, *PACKAGING, disk(5)],
@@ -271,7 +271,7 @@ def soaks(seed: int) -> list[Soak]:
             "",
             "A node and its libvirt, in a Linux guest, run with SELinux enforcing, lose their power, and come back "
             "with AppArmor and firewalls.",
-            [Run(30)],
+            [Run(80)],
             [*LINUX_GUEST, *PACKAGING, *debian("qemu-img:qemu-utils"), disk(7)],
         ),
         Soak(
