@@ -82,7 +82,8 @@ class Linux:
     `counts_time` its clock follows its instructions, so that daemons meet their time limits on a busy machine too.
     With `tap`, its network card is that device of this machine, in place of `ports`. `devices` are further arguments
     of QEMU, and `kernel_options` of Linux. `image` is another folder that build-linux has filled. `disk` is a qcow2
-    file over that image's root.img, which keeps the guest's changes for its next boot.
+    file over that image's root.img, which keeps the guest's changes for its next boot. `processor` is QEMU's type of
+    it; the default is the oldest on which the package has to run.
     """
 
     def __init__(
@@ -97,6 +98,7 @@ class Linux:
         kernel_options: str = "",
         image: Path | None = None,
         disk: Path | None = None,
+        processor: str = "Westmere",
     ) -> None:
         image = image or self.image()
         self._work = Path(tempfile.mkdtemp(prefix="storage-linux-"))
@@ -106,7 +108,7 @@ class Linux:
         self._statuses: dict[int, Future[int]] = {0: Future()}
         self._channel, theirs = socket.socketpair()
         shares = shares or {}
-        command = ["qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "Westmere", "-smp", str(cpus)]
+        command = ["qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", processor, "-smp", str(cpus)]
         command += ["-icount", "shift=0"] if counts_time else []
         command += ["-m", f"{memory_mib}M", "-nodefaults", "-display", "none", "-no-reboot"]
         command += ["-kernel", str(image / "kernel"), "-initrd", str(image / "initrd")]
