@@ -82,8 +82,8 @@ class Linux:
     `counts_time` its clock follows its instructions, so that daemons meet their time limits on a busy machine too.
     With `tap`, its network card is that device of this machine, in place of `ports`. `devices` are further arguments
     of QEMU, and `kernel_options` of Linux. `image` is another folder that build-linux has filled. `disk` is a qcow2
-    file over that image's root.img, which keeps the guest's changes for its next boot. `processor` is QEMU's type of
-    it; the default is the oldest on which the package has to run.
+    file over that image's root.img, which keeps the guest's changes for its next boot. `processor` is the value of
+    QEMU's -cpu. Its default has only x86-64-v2, the least that the package needs.
     """
 
     def __init__(
