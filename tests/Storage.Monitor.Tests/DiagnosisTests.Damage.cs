@@ -41,13 +41,7 @@ public sealed partial class DiagnosisTests
         OsdStatistics report = _core.Leader.Statistics.Of(s_spoiler)!;
         _core.Leader.HandleStatistics(report with { Durability = new(7, DiskLoss.JournalCut) }, _core.Now);
 
-        var health = Diagnosis.Make(
-            _core.State,
-            _core.Leader.Statistics,
-            Quorum(default),
-            _core.Leader.Policy,
-            _core.Now
-        );
+        Diagnosis health = Diagnose();
 
         Assert.Equal("1 osd lost confirmed writes: osd.5", health.Headline);
         AssertIsAnErrorWithTheDamage(Assert.Single(health.Causes));

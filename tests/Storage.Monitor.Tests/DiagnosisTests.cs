@@ -429,6 +429,9 @@ public sealed partial class DiagnosisTests
             _core.Statistics(osd.Id.Value, used, [.. groups.Where(group => map.Locate(group.Group).Primary == osd.Id)]);
         }
 
-        return Diagnosis.Make(_core.State, _core.Leader.Statistics, Quorum(later), _core.Leader.Policy, _core.Now);
+        return Diagnose(later);
     }
+
+    private Diagnosis Diagnose(TimeSpan later = default) =>
+        Diagnosis.Make(_core.State, _core.Leader.Statistics, Quorum(later), _core.Leader.Policy, _core.Now);
 }
