@@ -195,6 +195,7 @@ internal sealed class MirrorWorkload(ClientNode node, SiteDates dates, Action<Ex
         );
         await InsistAsync(home, "promote", admin => admin.PromoteAsync(Group, _usesForce));
         await InsistAsync(away, "resync", admin => admin.ResyncAsync(Group));
+        await Dates.MakeUpAsync();
         await WriteAsync(home);
         await UntilAsync("the copy catches up", async () =>
             (await RecordOfAsync(away))!.Newest is { } newest && Dates.WithoutSteps(newest.Taken) > home.Seen[^1].At

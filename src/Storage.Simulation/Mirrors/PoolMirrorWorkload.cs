@@ -171,6 +171,7 @@ internal sealed class PoolMirrorWorkload(ClientNode node, SiteDates dates, Actio
         _guest.GiveUp(Secondary);
         Array.ForEach(Sites, site => site.CutUntil = default);
         await InsistAsync(Secondary, "resync", admin => admin.ResyncAsync(Group));
+        await Dates.MakeUpAsync();
         DateTimeOffset since = Dates.Read();
         await UntilAsync("the lost site follows", async () =>
             await HasGroupArrivedAsync(since) & await TryGiveWayAsync()

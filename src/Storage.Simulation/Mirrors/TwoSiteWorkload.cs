@@ -40,6 +40,7 @@ internal abstract class TwoSiteWorkload(ClientNode node, SiteDates dates, Action
         await Task.WhenAll(
             Sites.Select(site => site.Steady.Peers.PutAsync(site.Other.Fsid.ToString(), site.Other.AsPeer, default))
         );
+        dates.Begin();
     }
 
     protected async Task ExpectSameIdentifiersAsync(IEnumerable<VolumeName> volumes)
