@@ -14,7 +14,7 @@ public sealed partial class DiagnosisTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void AFailingDiskExplainsTheDamageInItsPgs(bool isSetAside)
+    public void AFailingDiskIsNamedBeforeTheDamageInItsPgs(bool isSetAside)
     {
         Damage(onSpoiler: true);
         _core.Leader.Statistics.Sick.All = [new SickOsd(s_spoiler, SickCause.FailingDisk, "reads fail", "")];
@@ -26,15 +26,15 @@ public sealed partial class DiagnosisTests
         Diagnosis health = Look();
 
         Assert.StartsWith(
-            "the disk of osd.5 on host1 fails again and again",
+            "the disk of osd.5 on host1 fails again and again; PGs with a copy there are inconsistent",
             health.Headline,
             StringComparison.Ordinal
         );
-        AssertIsAnErrorWithTheDamage(Assert.Single(health.Causes));
+        AssertDamageFollowsWithItsOwnAdvice(health);
     }
 
     [Fact]
-    public void LostWritesExplainTheDamageThatTheirComparisonFinds()
+    public void LostWritesAreNamedBeforeTheDamageThatTheirComparisonFinds()
     {
         Damage(onSpoiler: true);
         Look();
@@ -43,14 +43,14 @@ public sealed partial class DiagnosisTests
 
         Diagnosis health = Diagnose();
 
-        Assert.Equal("1 osd lost confirmed writes: osd.5", health.Headline);
-        AssertIsAnErrorWithTheDamage(Assert.Single(health.Causes));
+        Assert.Equal("1 osd lost confirmed writes: osd.5; PGs with a copy there are inconsistent", health.Headline);
+        AssertDamageFollowsWithItsOwnAdvice(health);
     }
 
     [Theory]
     [InlineData(SickCause.FailingDisk, false)]
     [InlineData(SickCause.SlowDisk, true)]
-    public void DamageThatNoSpoilingDiskSharesIsACauseOfItsOwn(SickCause sickness, bool onSpoiler)
+    public void DamageThatNoSpoilingDiskSharesComesFirst(SickCause sickness, bool onSpoiler)
     {
         Damage(onSpoiler);
         _core.Leader.Statistics.Sick.All = [new SickOsd(s_spoiler, sickness, "", "")];
@@ -61,27 +61,28 @@ public sealed partial class DiagnosisTests
         Assert.Equal(HealthLevel.Warn, health.Causes[1].Level);
     }
 
-    [Fact]
-    public void AFailingDiskDoesNotHideTheDamageInOtherPgs()
+    [Theory]
+    [InlineData("disk/osd.5", "Possible data damage: 1 pg inconsistent", HealthLevel.Error)]
+    [InlineData("PG_DAMAGED", "the disk of osd.5 on host1 fails again and again", HealthLevel.Warn)]
+    public void TheMuteOfADiskOrOfTheDamageLeavesTheOther(string muted, string headline, HealthLevel level)
     {
         Damage(onSpoiler: true);
-        Damage(onSpoiler: false);
         _core.Leader.Statistics.Sick.All = [new SickOsd(s_spoiler, SickCause.FailingDisk, "", "")];
+        MuteCause(muted);
 
         Diagnosis health = Look();
 
-        Assert.Equal(["disk/osd.5", "PG_DAMAGED"], health.Causes.Select(cause => cause.Id));
-        Assert.All(health.Causes, AssertIsAnErrorWithTheDamage);
+        Assert.Equal((headline, level), (health.Headline, HealthReport.Worst(health.Checks)));
     }
 
-    private static void AssertIsAnErrorWithTheDamage(Cause cause)
+    private static void AssertDamageFollowsWithItsOwnAdvice(Diagnosis health)
     {
-        Assert.Equal(HealthLevel.Error, cause.Level);
-        Assert.Contains(cause.Checks, check => check.Is(HealthCodes.PgDamaged));
-        Assert.Contains(cause.Checks, check => check.Is(HealthCodes.OsdScrubErrors));
+        Assert.Equal([HealthLevel.Warn, HealthLevel.Error], health.Causes.Select(cause => cause.Level));
+        Assert.Equal(["PG_DAMAGED", "OSD_SCRUB_ERRORS"], health.Causes[1].Checks.Select(check => check.Code));
+        Assert.Contains("'storage pg repair PG'", health.Causes[1].NextStep, StringComparison.Ordinal);
     }
 
-    // One more PG of the pool vms reports a scrub error.
+    // A PG of the pool vms reports a scrub error.
     private void Damage(bool onSpoiler)
     {
         PoolInfo pool = _core.Map.Pools.Single(one => one.Name == "vms");
@@ -89,7 +90,6 @@ public sealed partial class DiagnosisTests
             .Range(0, pool.PgCount)
             .Select(seed => new PgId(pool.Id, (uint)seed))
             .First(id => _core.Map.AssignedTo(id).Contains(s_spoiler) == onSpoiler);
-        Func<PgStatistics, PgStatistics> before = _edit;
-        _edit = group => group.Group == damaged ? group with { ScrubErrors = 1 } : before(group);
+        _edit = group => group.Group == damaged ? group with { ScrubErrors = 1 } : group;
     }
 }

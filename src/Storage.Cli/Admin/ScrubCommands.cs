@@ -234,6 +234,7 @@ internal static class ScrubCommands
             console.WriteLine(
                 "'storage pg ls --state scrubbing' shows those under way, 'storage pg dump' when each was scrubbed last"
             );
+            console.WriteLine("a pg waits until it is clean, and forgets the order if its primary restarts or changes");
         });
     }
 }

@@ -52,9 +52,9 @@ public static partial class HealthCodes
             "A scrub has found copies that differ, and has not repaired them.",
             """
             `storage pg list-inconsistent PG` names the objects, and `storage pg repair PG` replaces the copies that are
-            certainly bad. [Damaged data](../operate/damaged-data.md) tells what to do if that is not enough. If a
-            disk of the PG keeps failing or has lost writes, health names that disk as the cause. Its bad copies cannot
-            be repaired while its OSD is down.
+            certainly bad. [Damaged data](../operate/damaged-data.md) tells what to do if that is not enough. A repair
+            waits until the PG is clean. If a disk of the PG keeps failing or has lost writes, health names that disk
+            first, but the bad copies may be on another one.
             """
         );
 

@@ -59,6 +59,10 @@ public sealed class Cause(string id, string what, string nextStep)
     /// <summary>The OSDs whose PGs it harms.</summary>
     internal IReadOnlyList<OsdId> Osds { get; init; } = [];
 
+    /// <summary>Of a disk that spoils data: the cause of the inconsistent PGs, if some of them have a copy on it.
+    /// </summary>
+    internal Cause? SuspectedOf { get; set; }
+
     internal List<HealthFinding> Own { get; init; } = [];
 
     internal List<HealthFinding> Consequences { get; } = [];

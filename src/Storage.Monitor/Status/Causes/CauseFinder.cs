@@ -55,7 +55,7 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
         }
 
         BlameWholePoolsAndDamage();
-        BlameSpoilingDisks();
+        FindSuspectDisks();
         foreach (HealthCode[] row in s_follows.Where(row => findings[row[0]] is not null))
         {
             foreach (Cause cause in CausesOf(findings[row[0]]!))
@@ -171,22 +171,27 @@ internal sealed class CauseFinder(ClusterMap map, PoolStates states, Findings fi
         }
     }
 
-    // A disk that is known to spoil data explains why its PGs are inconsistent. They stay so while its OSD is away, and
-    // 'pg repair' cannot change that.
-    private void BlameSpoilingDisks()
+    // Reports do not tell whose copies are bad. So a disk that spoils data is only a suspect, and the damage stays a
+    // cause with its own advice and its own mute.
+    private void FindSuspectDisks()
     {
         if (findings[HealthCodes.PgDamaged] is not { } damaged)
         {
             return;
         }
 
+        HashSet<string> members =
+        [
+            .. from one in states.Groups
+            where one.View.IsInconsistent
+            from osd in map.AssignedTo(one.View.Group)
+            select osd.ToString(),
+        ];
         HealthFinding?[] signs = [findings[HealthCodes.OsdDiskErrors], findings[HealthCodes.OsdLostWrites]];
         Cause[] disks = [.. signs.OfType<HealthFinding>().SelectMany(CausesOf)];
-        foreach ((PgView view, _) in states.Groups.Where(group => group.View.IsInconsistent))
+        foreach (Cause disk in disks.Where(disk => members.Overlaps(disk.Daemons)))
         {
-            string[] osds = [.. map.AssignedTo(view.Group).Select(osd => osd.ToString())];
-            Cause[] blamed = Array.FindAll(disks, disk => disk.Daemons.Intersect(osds).Any());
-            Array.ForEach(blamed.Length > 0 ? blamed : [Own(damaged)], cause => cause.Explains(damaged));
+            disk.SuspectedOf = Own(damaged);
         }
     }
 

@@ -57,7 +57,7 @@ public sealed record Diagnosis(string Headline, IReadOnlyList<Cause> Causes, IRe
                 .ThenByDescending(Stops)
                 .ThenByDescending(cause => cause.Harm >= DataState.Damaged ? cause.Harm : DataState.Healthy)
                 .ThenBy(cause => cause.IsMuted)
-                .ThenByDescending(cause => cause.Level)
+                .ThenByDescending(cause => IsSuspect(cause) ? HealthLevel.Error : cause.Level)
                 .ThenBy(cause => cause.Own[0].Is(HealthCodes.PgDegraded, HealthCodes.PgAvailability))
                 .ThenByDescending(cause => cause.Harm),
         ];
@@ -72,6 +72,9 @@ public sealed record Diagnosis(string Headline, IReadOnlyList<Cause> Causes, IRe
 
     private static bool Counts(Cause cause) => !cause.HasMute && cause.Checks.Any(check => !check.IsMuted);
 
+    // It stands before the damage, whose repair waits while that disk's OSD is down.
+    private static bool IsSuspect(Cause cause) => cause.SuspectedOf is { } damage && Counts(damage);
+
     // Two failures that stop clients only together are both named. PGs that wait for no known reason, as while they
     // peer, would only lengthen the line.
     private static string Tell(Cause[] causes, CauseText text)
@@ -79,6 +82,7 @@ public sealed record Diagnosis(string Headline, IReadOnlyList<Cause> Causes, IRe
         Cause[] stopping = [.. causes.Where(Stops)];
         Cause[] told = stopping.Length > 0 ? stopping : [.. causes.Take(1)];
         string effect = text.Effect(told.SelectMany(cause => cause.Pools));
-        return CauseText.Join(told.Select(cause => cause.What)) + (effect.Length > 0 ? "; " + effect : "");
+        string damage = told.Any(IsSuspect) ? "; PGs with a copy there are inconsistent" : "";
+        return CauseText.Join(told.Select(cause => cause.What)) + damage + (effect.Length > 0 ? "; " + effect : "");
     }
 }
