@@ -125,6 +125,33 @@ public sealed class SickDiskTests
     }
 
     [Fact]
+    public void ReadsThatFailedBeforeADiskWasMendedDoNotMarkItDown()
+    {
+        FailReads(seconds: 15);
+        Assert.Equal([2], Down);
+        Assert.True(Trust(2).IsNone);
+        FailReads(seconds: 15);
+        Assert.Empty(Down);
+
+        Assert.True(_core.Admin("OsdTrust", new OsdIdsRequest { Osds = { 2 }, Mended = true }).Refusal.IsNone);
+        FailReads(seconds: 1); // the report that was on its way
+        Pass(5);
+        Assert.Empty(Down);
+
+        FailReads(seconds: 15);
+        Assert.Equal([2], Down);
+
+        void FailReads(int seconds)
+        {
+            for (int second = 0; second < seconds; second++)
+            {
+                _faults[2] = new StoreFaults { FailedReads = 2 };
+                Pass(1);
+            }
+        }
+    }
+
+    [Fact]
     public void OfTwoSlowDisksOnlyOneIsSetAside()
     {
         _disks[1] = _disks[2] = s_crawling;

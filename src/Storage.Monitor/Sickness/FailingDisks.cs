@@ -22,6 +22,9 @@ internal sealed class FailingDisks(MapLeader leader)
     /// <summary>Leadership begins.</summary>
     public void Clear() => _osds.Clear();
 
+    /// <summary>What an OSD has reported so far counts no longer.</summary>
+    public void Forget(OsdId osd) => _osds.Remove(osd);
+
     /// <summary>Takes the report of an OSD that is in the map.</summary>
     public void Record(OsdStatistics statistics, ClusterMap map, TimeSpan now)
     {

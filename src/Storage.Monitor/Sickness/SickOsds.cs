@@ -59,6 +59,17 @@ internal sealed class SickOsds(MapLeader leader, string name)
     /// <summary>An OSD has shown a symptom that alone would not make it sick. If it is sick, it stays so.</summary>
     public void Prolong(OsdId osd, TimeSpan now) => _suspicions.GetValueOrDefault(osd)?.SoundSince = now;
 
+    /// <summary>An operator has removed the cause of an OSD's trouble, so only new evidence marks it down. One that is
+    /// sick at present has to prove sound first.</summary>
+    public void Acquit(OsdId osd)
+    {
+        if (!leader.Map!.IsSick(osd))
+        {
+            _suspicions.Remove(osd);
+            _failing.Forget(osd);
+        }
+    }
+
     /// <summary>True if a process that was marked down stays down although it asks to come up.</summary>
     public bool KeepsAside(OsdId osd) =>
         leader.Map!.IsSick(osd) && _suspicions.GetValueOrDefault(osd)?.Watch.IsNeeded != true;

@@ -56,6 +56,7 @@ internal sealed class TrustVerb(MapLeader leader)
         if (request.Mended)
         {
             ForgetRelapses(draft, osds, answer);
+            Array.ForEach(osds, leader.Sick.Acquit);
         }
         else
         {
