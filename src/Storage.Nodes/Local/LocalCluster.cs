@@ -175,7 +175,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
                     .ConfigureAwait(false);
                 ulong clean = status
                     .PgStates.Where(state =>
-                        state.State == "active+clean"
+                        state.State is "active+clean" or "active+clean+inconsistent"
                         || state.State.StartsWith("active+clean+scrubbing", StringComparison.Ordinal)
                     )
                     .Aggregate(0UL, (sum, state) => sum + state.Count);
@@ -208,6 +208,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
                         check.Severity != HealthStatus.Err
                         || check.Muted
                         || check.Is(HealthCodes.MirrorSplit, HealthCodes.DataLost, HealthCodes.BucketIndexLost)
+                        || check.Is(HealthCodes.PgDamaged, HealthCodes.OsdScrubErrors)
                     )
                     && Stopwatch.GetElapsedTime(since) > s_settling;
                 return (
